@@ -1,9 +1,8 @@
-import { chown, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseMemoryLimit } from '@incus/api/instance-limits.js';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, type ProcessIdentity, startDetached } from '../../host/detached.js';
-import { NOBODY } from '../../host/process.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec } from '../driver.js';
 import { requireLease } from '../lease/member-lease.js';
@@ -22,6 +21,7 @@ import type { ReadyShare } from './shared-folders.js';
 import type { QemuHost } from './qemu-host.js';
 import type { ReadyTpm } from './machine-tpm.js';
 import type { ReadyNic } from './qemu-nics.js';
+import { giveToQemu, QEMU_USER } from './qemu-user.js';
 
 export interface QemuPaths {
   /** INCUS_DIR/run: a directory per instance with its sockets and run files. */
@@ -56,9 +56,6 @@ export function filesOf(paths: QemuPaths, key: string): MachineFiles {
 /** Memory of a virtual machine without `limits.memory`. */
 const DEFAULT_MEMORY = '1GiB';
 
-/** Who QEMU is once it has opened its files. */
-const QEMU_USER = `${NOBODY}:${NOBODY}`;
-
 /** Of what QEMU is given besides its standard streams. */
 export const FIRST_DESCRIPTOR = 3;
 
@@ -92,7 +89,8 @@ export interface StartedMachine {
 export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: StartParts): Promise<StartedMachine> {
   const files = filesOf(paths, spec.key);
   const { host, agent, nics, functions, shares, tpm, layout } = parts;
-  if (agent !== undefined) await giveAway(agent.folder);
+  // QEMU serves the agent's files with its own rights; the guest lets only its root see them.
+  if (agent !== undefined) await giveToQemu(agent.folder);
   const disks: ReadyDisk[] = [];
   for (const disk of spec.disks ?? []) disks.push(await readyDisk(disk, await discOf(disk, spec, files, agent?.folder)));
   const plan: QemuPlan = {
@@ -157,19 +155,6 @@ async function discOf(
 ): Promise<string | undefined> {
   if ('path' in disk.source) return undefined;
   return makeDisc(disk.source.made, { spec, runFolder: files.folder, agentFolder });
-}
-
-/** QEMU serves the agent's files with the rights it has then; the guest lets only its root see them. */
-async function giveAway(folder: string): Promise<void> {
-  await chown(folder, NOBODY, NOBODY);
-  const entries = await readdir(folder, { withFileTypes: true });
-  await Promise.all(
-    entries.map(async (entry) => {
-      const path = join(folder, entry.name);
-      if (entry.isDirectory()) await giveAway(path);
-      else if (entry.isFile()) await chown(path, NOBODY, NOBODY);
-    }),
-  );
 }
 
 function ignoreMissing(error: NodeJS.ErrnoException): void {

@@ -1,4 +1,5 @@
-import { chown, mkdir, rename, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { lstat, mkdir, rename, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
@@ -9,6 +10,7 @@ import { socketPair } from '../../host/unix-connection.js';
 import type { InstanceSpec } from '../driver.js';
 import type { MachineHelpers } from './machine-helpers.js';
 import { chardev, json, listed, type Words } from './qemu-options.js';
+import { giveToQemu } from './qemu-user.js';
 
 /** A TPM whose program runs. */
 export interface ReadyTpm {
@@ -19,10 +21,12 @@ export interface ReadyTpm {
 const folderOf = (volumePath: string, device: string): string => join(volumePath, `tpm.${encodeURIComponent(device)}`);
 const arriving = (folder: string): string => `${folder}.arriving`;
 
-/** What arrived with a machine that moved here while it ran takes the place of what the other member had. */
-export async function keepArrivedTpm({ tpms = [], volumePath }: InstanceSpec): Promise<void> {
+/** What arrived with a machine that moved here while it ran takes the place of what the other member had. Safe to repeat. */
+export async function keepArrivedTpm({ tpms = [], volumePath }: Pick<InstanceSpec, 'tpms' | 'volumePath'>): Promise<void> {
   for (const device of tpms) {
     const folder = folderOf(volumePath, device);
+    // Nothing has arrived at the source of a move that failed.
+    if (!existsSync(arriving(folder))) continue;
     await rm(folder, { recursive: true, force: true });
     await rename(arriving(folder), folder);
   }
@@ -48,7 +52,9 @@ export async function serveTpm(
   await rm(arriving(kept), { recursive: true, force: true });
   const folder = isArriving ? arriving(kept) : kept;
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  await chown(folder, NOBODY, NOBODY);
+  // An imported volume may hold a link here, and files of root: stock servers run swtpm as root.
+  if (!(await lstat(folder)).isDirectory()) throw new Fault('invalid', `The state of TPM "${device}" is not a folder`);
+  await giveToQemu(folder);
   const { own, other } = await socketPair(runFolder, { areForOthers: true });
   try {
     libc().setBlocking(descriptorOf(other));
