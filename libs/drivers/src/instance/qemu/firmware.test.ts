@@ -39,3 +39,10 @@ withFirmware('settings of another size, or of the other kind, begin anew', async
   await prepareFirmware(spec({ 'security.secureboot': 'false' }));
   expect(readlinkSync(join(folder, 'qemu.nvram'))).toBe('OVMF_VARS_4M.fd');
 });
+
+withFirmware('Secure Boot gets its keys when it is switched on, and loses them when it is switched off', async () => {
+  for (const isSecure of [false, true, false]) {
+    await prepareFirmware(spec({ 'security.secureboot': String(isSecure) }));
+    expect(readFileSync(join(folder, 'qemu.nvram')).equals(readFileSync(OVMF))).toBe(isSecure);
+  }
+});

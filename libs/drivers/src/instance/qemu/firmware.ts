@@ -91,7 +91,10 @@ export async function prepareFirmware(spec: Pick<InstanceSpec, 'architecture' | 
     throw new Fault('invalid', `${what} is missing: install the package "${architecture === 'aarch64' ? 'qemu-efi-aarch64' : 'ovmf'}"`);
   }
   const nvram = join(volumePath, basename(chosen.settings));
-  const begun = known === undefined ? await settingsOfOtherBuild(volumePath, present, chosen) : undefined;
+  const begun =
+    known === undefined && !isOfOtherMode(architecture, isSecure, present)
+      ? await settingsOfOtherBuild(volumePath, present, chosen)
+      : undefined;
   await rm(`${nvram}.new`, { force: true });
   await copyFile(begun ?? chosen.settings, `${nvram}.new`, constants.COPYFILE_EXCL);
   await rename(`${nvram}.new`, nvram);
@@ -100,6 +103,10 @@ export async function prepareFirmware(spec: Pick<InstanceSpec, 'architecture' | 
   await symlink(basename(nvram), link);
   return { kind: 'uefi', code: chosen.code, nvram };
 }
+
+/** The keys of Secure Boot are in the settings: with those of the other mode, a change of `security.secureboot` would do nothing. */
+const isOfOtherMode = (architecture: string, isSecure: boolean, linked = ''): boolean =>
+  (PAIRS[architecture]?.[isSecure ? 'plain' : 'secure'] ?? []).some(({ settings }) => basename(settings) === basename(linked));
 
 /**
  * Settings that the firmware of another distribution or of LXD's snap has left, under a name of its own or under that of the link.
