@@ -55,7 +55,7 @@ export class InstanceStateService {
         processes: live.processes,
         cpu: live.cpu,
         started_at: started,
-        os_info: null,
+        os_info: live.os_info,
       };
     } catch (error) {
       // It may have ended while we looked; the list must not fail for one instance.

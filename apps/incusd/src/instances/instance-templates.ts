@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { applyTemplates, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/templates.js';
+import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/templates.js';
 import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 
@@ -11,8 +11,6 @@ const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 export class InstanceTemplates {
   /** Before a start: what has been due since the last one, then what is due at every start. */
   async applyPending(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
-    // The others get theirs through their agent.
-    if (!INSTANCE_TYPES[instance.type].sharesKernel) return;
     const subject: TemplateSubject = {
       name: instance.name,
       type: instance.type,
@@ -22,8 +20,8 @@ export class InstanceTemplates {
       config: instance.expandedConfig,
       devices: instance.expandedDevices,
     };
-    const pending = TRIGGERS.find((trigger) => trigger === instance.config['volatile.apply_template']);
-    if (pending !== undefined) await applyTemplates(spec.volumePath, pending, subject);
-    await applyTemplates(spec.volumePath, 'start', subject);
+    const due: TemplateTrigger[] = [...TRIGGERS.filter((trigger) => trigger === instance.config['volatile.apply_template']), 'start'];
+    if (!INSTANCE_TYPES[instance.type].sharesKernel) return renderForAgent(spec.volumePath, due, subject);
+    for (const trigger of due) await applyTemplates(spec.volumePath, trigger, subject);
   }
 }

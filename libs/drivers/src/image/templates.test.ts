@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { applyTemplates, type TemplateSubject, type TemplateTrigger } from './templates.js';
+import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from './templates.js';
 
 const SUBJECT: TemplateSubject = {
   name: 'c1',
@@ -157,5 +157,31 @@ describe('refused', () => {
     await link(join(volume, 'rootfs/etc/a'), join(volume, 'rootfs/etc/b'));
     await apply(one('/etc/a'), { 't.tpl': 'after' });
     expect(await inside('etc/b')).toBe('after');
+  });
+});
+
+describe('for the agent of a virtual machine', () => {
+  const given = (name: string): Promise<string> => readFile(join(volume, 'config/files', name), 'utf8');
+
+  test('each path gets its own result, and the next start no longer has what was due once', async () => {
+    const template = { when: ['create'], template: 't.tpl' };
+    const templates = { '/a': template, '/b': { ...template, create_only: true, uid: '5', mode: '600' } };
+    await writeFile(join(volume, 'metadata.yaml'), JSON.stringify({ templates }));
+    await writeFile(join(volume, 'templates/t.tpl'), '{{ instance.name }} {{ path }} {{ trigger }}');
+    await renderForAgent(volume, ['create', 'start'], SUBJECT);
+    expect([await given('0.out'), await given('1.out')]).toEqual(['c1 /a create', 'c1 /b create']);
+    expect(JSON.parse(await given('metadata.yaml'))).toEqual({
+      templates: {
+        '/a': { template: '0', create_only: false, uid: '0', gid: '0', mode: '0644' },
+        '/b': { template: '1', create_only: true, uid: '5', gid: '0', mode: '0600' },
+      },
+    });
+    await renderForAgent(volume, ['start'], SUBJECT);
+    expect(await readdir(join(volume, 'config'))).toEqual([]);
+  });
+
+  test('a link in place of its folder is refused', async () => {
+    await symlink(outside, join(volume, 'config'));
+    await expect(renderForAgent(volume, ['start'], SUBJECT)).rejects.toThrow('Failed to open the directory config');
   });
 });

@@ -1,9 +1,10 @@
-import { join } from 'node:path';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { parseFileMode } from '@incus/api/file-mode.js';
 import type { ImageMetadataTemplate } from '@incus/api/image-metadata.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { readDocument } from '../documents/read-document.js';
-import { ConfinedTree } from './confined-tree.js';
+import { ConfinedTree, type NewFile } from './confined-tree.js';
 import { renderTemplate } from './template/template.js';
 import { mapOf, textOf, type Value } from './template/template-value.js';
 
@@ -34,45 +35,89 @@ const TEMPLATE_BYTES_MAX = 1024 * 1024;
  * @throws Fault naming the template that failed
  */
 export async function applyTemplates(volumePath: string, trigger: TemplateTrigger, subject: TemplateSubject): Promise<void> {
-  const file = await ConfinedTree.use(volumePath, (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
-  if (file === undefined) return;
-  const { templates } = await readDocument('imageMetadata', file);
-  const due = Object.entries(templates).filter(([, template]) => template?.when.includes(trigger) === true);
+  const due = await dueTemplates(volumePath, [trigger]);
   if (due.length === 0) return;
-  await ConfinedTree.use(join(volumePath, 'templates'), (folder) =>
-    ConfinedTree.use(join(volumePath, 'rootfs'), async (rootfs) => {
-      for (const [path, template] of due) {
-        if (template !== null) await applyOne({ templates: folder, rootfs }, path, template, trigger, subject);
-      }
+  await ConfinedTree.use(join(volumePath, 'rootfs'), (rootfs) =>
+    forEachTemplate(volumePath, due, async (one, sources) => {
+      if (one.template.create_only && (await rootfs.stat(one.path)) !== undefined) return;
+      await rootfs.writeFile(one.path, await render(sources, one, subject), newFileOf(one));
     }),
   );
 }
 
-async function applyOne(
-  trees: { readonly templates: ConfinedTree; readonly rootfs: ConfinedTree },
-  path: string,
-  template: ImageMetadataTemplate,
-  trigger: TemplateTrigger,
-  subject: TemplateSubject,
-): Promise<void> {
-  try {
-    if (template.create_only && (await trees.rootfs.stat(path)) !== undefined) return;
-    const source = await trees.templates.readFile(template.template, TEMPLATE_BYTES_MAX);
-    if (source === undefined) throw invalid('Failed to read template file');
-    const rendered = renderTemplate(source.toString('utf8'), variablesFor(path, template, trigger, subject));
-    const created = { uid: idOf(template.uid, 'UID', path), gid: idOf(template.gid, 'GID', path), mode: modeOf(template.mode, path) };
-    await trees.rootfs.writeFile(path, rendered, created);
-  } catch (error) {
-    throw faultFrom(`Failed to apply template ${JSON.stringify(path)}`, error);
-  }
+/** Where the agent of a virtual machine looks for rendered templates, below the volume. */
+export const AGENT_TEMPLATES = 'config/files';
+
+/**
+ * As {@link applyTemplates}, for a virtual machine: its agent writes the files into the guest whenever it starts. So this replaces the
+ * files of the last start.
+ */
+export async function renderForAgent(volumePath: string, triggers: readonly TemplateTrigger[], subject: TemplateSubject): Promise<void> {
+  const folder = join(volumePath, AGENT_TEMPLATES);
+  await mkdir(dirname(folder), { recursive: true, mode: 0o700 });
+  // This refuses a link, which an imported volume may have in its place.
+  await ConfinedTree.use(dirname(folder), () => rm(folder, { recursive: true, force: true }));
+  const due = await dueTemplates(volumePath, triggers);
+  if (due.length === 0) return;
+  await mkdir(folder, { mode: 0o700 });
+  // By number: one template may serve several paths, each with its own result.
+  const templates = new Map<string, object>();
+  await forEachTemplate(volumePath, due, async (one, sources) => {
+    const { uid, gid, mode } = newFileOf(one);
+    const template = String(templates.size);
+    await writeFile(join(folder, `${template}.out`), await render(sources, one, subject), { mode: 0o400 });
+    const octal = `0${mode.toString(8).padStart(3, '0')}`;
+    templates.set(one.path, { template, create_only: one.template.create_only, uid: String(uid), gid: String(gid), mode: octal });
+  });
+  // JSON is YAML.
+  await writeFile(join(folder, 'metadata.yaml'), JSON.stringify({ templates: Object.fromEntries(templates) }), { mode: 0o400 });
 }
 
-function variablesFor(
-  path: string,
-  template: ImageMetadataTemplate,
-  trigger: TemplateTrigger,
-  subject: TemplateSubject,
-): Record<string, Value> {
+interface DueTemplate {
+  readonly path: string;
+  readonly template: ImageMetadataTemplate;
+  readonly trigger: TemplateTrigger;
+}
+
+/** Each with the last of the triggers that it is for. */
+async function dueTemplates(volumePath: string, triggers: readonly TemplateTrigger[]): Promise<DueTemplate[]> {
+  const file = await ConfinedTree.use(volumePath, (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
+  if (file === undefined) return [];
+  const { templates } = await readDocument('imageMetadata', file);
+  return Object.entries(templates).flatMap(([path, template]) => {
+    const trigger = triggers.findLast((one) => template?.when.includes(one));
+    return template === null || trigger === undefined ? [] : [{ path, template, trigger }];
+  });
+}
+
+/** @throws Fault naming the template that failed */
+function forEachTemplate(
+  volumePath: string,
+  due: readonly DueTemplate[],
+  work: (one: DueTemplate, sources: ConfinedTree) => Promise<void>,
+): Promise<void> {
+  return ConfinedTree.use(join(volumePath, 'templates'), async (sources) => {
+    for (const one of due) {
+      await work(one, sources).catch((error: unknown) => {
+        throw faultFrom(`Failed to apply template ${JSON.stringify(one.path)}`, error);
+      });
+    }
+  });
+}
+
+async function render(sources: ConfinedTree, due: DueTemplate, subject: TemplateSubject): Promise<string> {
+  const source = await sources.readFile(due.template.template, TEMPLATE_BYTES_MAX);
+  if (source === undefined) throw invalid('Failed to read template file');
+  return renderTemplate(source.toString('utf8'), variablesFor(due, subject));
+}
+
+const newFileOf = ({ path, template }: DueTemplate): NewFile => ({
+  uid: idOf(template.uid, 'UID', path),
+  gid: idOf(template.gid, 'GID', path),
+  mode: modeOf(template.mode, path),
+});
+
+function variablesFor({ path, template, trigger }: DueTemplate, subject: TemplateSubject): Record<string, Value> {
   const instance = mapOf({
     name: subject.name,
     type: subject.type,

@@ -9,6 +9,7 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
 import { connectToSocket } from '../../host/unix-connection.js';
+import { AGENT_TEMPLATES } from '../../image/templates.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { diskChanges, mountChanges } from '../device-changes.js';
 import type {
@@ -38,6 +39,7 @@ import { Proxies } from '../proxies/proxies.js';
 import { agentIsOffline } from './agent/agent-connections.js';
 import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import { AGENT_DEVICE, type AgentDevices, type GuestAgents } from './guest-agents.js';
+import { checkImageRequirements } from './image-requirements.js';
 import { setCpus, setFirstLimits, setMemory } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
 import { changeDisks, LiveMachine } from './live-machine.js';
@@ -125,7 +127,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     this.agents?.close();
   }
 
-  start(spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
+  async start(spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
+    checkImageRequirements(spec);
     return this.launch(spec, signal, undefined);
   }
 
@@ -242,6 +245,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       const machine = await this.machines.started(spec, process);
       if (machine === undefined) throw await failure();
       if (saved === undefined) machine.isNew();
+      // The agent applies templates at every boot, and reboots after those of cloud-init.
+      machine.needsNewProcess = saved !== undefined || (await exists(join(spec.volumePath, AGENT_TEMPLATES)));
       await stages.run('early', machine.monitor, argv);
       await setFirstLimits(machine.monitor, spec, host);
       const devices = saved !== undefined && 'disks' in saved ? saved.disks : [];

@@ -40,8 +40,8 @@ export interface MachineNews {
 export class RunningMachine {
   /** How it is ending, once something said so. */
   target: StopTarget = 'stop';
-  /** What was changed takes effect when QEMU starts anew: the guest's next reboot is such a start. */
-  needsNewProcess = false;
+  /** The guest's next reboot starts a new QEMU. False only where this daemon knows that the new one would be the same. */
+  needsNewProcess = true;
   /** A start that failed is cleaned up without a word: the daemon never saw the machine run. */
   isSilent = false;
   /** Whether the agent in the guest runs. Undefined: it may have said so to an earlier daemon. */
