@@ -83,7 +83,7 @@ const never = new AbortController().signal;
     spec = {
       ...{ id: 7, uuid: '0d4b9b4e-0f44-4e3c-9d39-0e2b6a4e3a11', project: 'default', name: 'v1', key: 'v1', architecture: 'x86_64' },
       ...{ privileged: false, idmap: [], volumePath, rootfsPath: '', rootReadonly: false, mounts: [], nics: [], proxies: [] },
-      config: { 'security.secureboot': 'false', 'limits.memory': '256MiB', 'limits.cpu': '2' },
+      config: { 'security.secureboot': 'false', 'limits.memory': '320MiB', 'limits.memory.hotplug': '512MiB', 'limits.cpu': '2' },
       tpms: ['tpm'],
       disks: [
         {
@@ -191,6 +191,9 @@ const never = new AbortController().signal;
         isFile: false,
         idmapped: false,
         options: [],
+        cache: 'none',
+        threads: 2,
+        owners: [{ kind: 'both', hostId: 0, containerId: 1000, count: 1 }],
       },
     };
     const alone = spec;
@@ -211,22 +214,37 @@ const never = new AbortController().signal;
     await sees('cat /sys/block/sdb/size', '131072');
     await sees('cat /sys/class/net/eth0/address', nic.hwaddr);
     expect(existsSync('/sys/class/net/vmtest0')).toBe(true);
-    expect(await run('sh', '-c', 'modprobe virtiofs; mount -t virtiofs incus_shared /mnt; cat /mnt/hello; umount /mnt')).toBe(
-      'from the host',
-    );
+    expect(
+      await run('sh', '-c', 'modprobe virtiofs; mount -t virtiofs incus_shared /mnt; stat -c %u /mnt/hello; cat /mnt/hello; umount /mnt'),
+    ).toBe('1000\nfrom the host');
     truncateSync(path, 96 * 2 ** 20);
     await change({ disks: [root, disk('data', 'virtio-scsi')] });
     await sees('cat /sys/block/sdb/size', '196608');
     await sees('ls /sys/class/net | grep -c eth', '0');
     expect([existsSync('/sys/class/net/vmtest0'), forwards()]).toEqual([false, false]);
-    await change({ disks: [root, disk('fast', 'virtio-blk')], config: { ...alone.config, 'limits.memory': '200MiB' } });
+    const limits = { readsPerSecond: 1000 };
+    await change({
+      disks: [root, { ...disk('fast', 'virtio-blk'), threads: 2, limits }, { ...disk('stick', 'usb'), limits }],
+      config: { ...alone.config, 'limits.memory': '264MiB', 'limits.disk.priority': '10' },
+    });
+    expect(execFileSync('ionice', ['-p', `${handle.pid}`], { encoding: 'utf8' })).toBe('best-effort: prio 0\n');
     await sees('ls /sys/block | tr "\\n" " "', 'sda vda');
-    await expect(driver.update(spec, { ...spec, config: { ...alone.config, 'limits.memory': '1GiB' } })).rejects.toThrow('restart it');
+    await expect(driver.update(spec, { ...spec, config: { ...alone.config, 'limits.memory': '1GiB' } })).rejects.toThrow('stop it first');
     const seed: DiskSpec = { ...disk('seed', 'virtio-scsi'), source: { made: 'cloud-init' }, kind: 'cdrom', readonly: true };
     await change({ disks: [root, seed] });
     await sees('mount -t iso9660 -o ro /dev/sr0 /mnt && head -c 13 /mnt/user-data; umount /mnt', '#cloud-config');
     await change({});
     await sees('ls /sys/block', 'sda');
+  });
+
+  test('it gets more memory than it booted with, which the next tests save and move', async () => {
+    const total = async (): Promise<number> => Number(await run('awk', '/MemTotal/ { print $2 }', '/proc/meminfo')) / 1024;
+    await run('sh', '-c', 'echo online >/sys/devices/system/memory/auto_online_blocks');
+    expect(await total()).toBeLessThan(300);
+    const after = { ...spec, config: { ...spec.config, 'limits.memory': '448MiB' } };
+    await driver.update(spec, after);
+    spec = after;
+    await until(async () => (await total()) > 320, BOOT_MS, 'the guest to use the new memory');
   });
 
   test('its state is copied for a snapshot, and saved for the next start', async () => {

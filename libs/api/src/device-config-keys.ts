@@ -111,6 +111,7 @@ export const DISK_RULES: DeviceRules = {
   'ceph.user_name': oneLine,
   'io.bus': optional(oneOf('nvme', 'virtio-blk', 'virtio-scsi', 'auto', '9p', 'virtiofs', 'usb')),
   'io.cache': optional(oneOf('none', 'metadata', 'writeback', 'unsafe')),
+  'io.threads': optional(isUint8),
   'limits.max': diskRatesError,
   'limits.read': diskRatesError,
   'limits.write': diskRatesError,

@@ -239,6 +239,7 @@ function diskError({ name, device, own }: Subject, context: DeviceContext): stri
   const isLocal = source !== '' && source !== 'cloud-init:config' && source !== 'agent:config' && !isCeph;
   if (context.instanceType === 'container' && device['io.bus']) return 'IO bus configuration cannot be applied to containers';
   if (context.instanceType === 'container' && device['io.cache']) return 'IO cache configuration cannot be applied to containers';
+  if (context.instanceType === 'container' && device['io.threads']) return 'IO threads configuration cannot be applied to containers';
   if (device.required && device.optional) return 'Cannot use both "required" and deprecated "optional" properties at the same time';
   if (source === '' && !isRoot) return 'Disk entry is missing the required "source" or "path" property';
   if (context.instanceType === 'container' && device.pool && !device.path && !isSame(device, context.existing?.[name])) {

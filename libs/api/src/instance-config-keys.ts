@@ -204,6 +204,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'volatile.idmap.next': container(anything),
 
   // Virtual machines.
+  'limits.memory.hotplug': vm(optional(either(isBool, isSize))),
   'limits.memory.hugepages': vm(optional(isBool)),
   'raw.qemu': vm(anything),
   'raw.qemu.conf': vm(anything),

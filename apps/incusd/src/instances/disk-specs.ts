@@ -5,12 +5,14 @@ import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { diskLimits } from '@incus/api/disk-limits.js';
 import { isTrue, isTrueOrEmpty, quote } from '@incus/api/go-text.js';
+import { parseRawIdmap } from '@incus/api/raw-idmap.js';
 import type { DiskSpec } from '@incus/drivers/instance/disk.js';
 import type { MountSpec } from '@incus/drivers/instance/driver.js';
 import { diskIn } from '@incus/drivers/storage/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { HostSources } from './host-sources.js';
+import { mergeRawIdmap } from './id-map-merge.js';
 import { type DeviceEntry, extraDisks, rootDisk } from './instance-spec.js';
 
 /** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
@@ -87,7 +89,7 @@ export class DiskSpecs {
       throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`);
     }
     const confined = this.host.confined(instance, name, device);
-    if (found.isDirectory()) return { folder: folderOf([name, device], confined ?? { source }, fail) };
+    if (found.isDirectory()) return { folder: folderOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
     if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a folder, a disk image or a block device');
     // Its user could exchange the file between this check and the start.
     if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');
@@ -96,13 +98,31 @@ export class DiskSpecs {
   }
 }
 
-const FOLDER_BUSES = ['', 'auto', '9p', 'virtiofs'];
+/** Folders of the host show the ids of `raw.idmap` only. */
+function ownersOf({ expandedConfig }: InstanceRecord): Pick<MountSpec, 'owners'> {
+  const entries = parseRawIdmap(expandedConfig['raw.idmap'] ?? '');
+  return entries.length === 0 ? {} : { owners: mergeRawIdmap([], entries) };
+}
+
+function threadsOf(device: DeviceEntry[1]): { readonly threads?: number } {
+  const threads = Number(device['io.threads'] || '0');
+  return threads === 0 ? {} : { threads };
+}
+
+const FOLDER_BUSES = ['auto', '9p', 'virtiofs'] as const;
+const FOLDER_CACHES = ['none', 'metadata', 'unsafe'] as const;
 const DISK_BUSES: readonly DiskSpec['bus'][] = ['virtio-scsi', 'virtio-blk', 'nvme', 'usb'];
 const DISK_CACHES: readonly DiskSpec['cache'][] = ['none', 'writeback', 'unsafe'];
 
-function folderOf([name, device]: DeviceEntry, from: Pick<MountSpec, 'source' | 'made'>, fail: (why: string) => Error): MountSpec {
+function folderOf(
+  [name, device]: DeviceEntry,
+  from: Pick<MountSpec, 'source' | 'made' | 'owners'>,
+  fail: (why: string) => Error,
+): MountSpec {
   if (!device['path']) throw fail('Missing mount "path" setting');
-  if (!FOLDER_BUSES.includes(device['io.bus'] ?? '')) throw fail(`Folders cannot be shared by ${quote(device['io.bus'] ?? '')}`);
+  const bus = FOLDER_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
+  const cache = FOLDER_CACHES.find((one) => one === device['io.cache']);
+  if (bus === undefined) throw fail(`Folders cannot be shared by ${quote(device['io.bus'] ?? '')}`);
   if (device['io.cache'] === 'writeback') throw fail('"writeback" is a cache mode of disks, not of folders');
   return {
     device: name,
@@ -113,7 +133,9 @@ function folderOf([name, device]: DeviceEntry, from: Pick<MountSpec, 'source' | 
     isFile: false,
     idmapped: false,
     options: [],
-    ...(device['io.bus'] === '9p' ? { bus: '9p' } : {}),
+    ...(bus === 'auto' ? {} : { bus }),
+    ...(cache === undefined ? {} : { cache }),
+    ...threadsOf(device),
   };
 }
 
@@ -124,7 +146,10 @@ async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSp
   if (bus === undefined) throw fail('io.bus');
   const cache = device['io.cache'] ? DISK_CACHES.find((one) => one === device['io.cache']) : await cacheFor(name, from.source);
   if (cache === undefined) throw fail('io.cache');
-  return { device: name, ...from, bus, cache, bootPriority: Number(device['boot.priority'] || '0'), limits: limitsOf(device) };
+  const threads = threadsOf(device);
+  if ('threads' in threads && bus !== 'virtio-blk')
+    throw invalid(`Failed to start device ${quote(name)}: io.threads needs io.bus=virtio-blk`);
+  return { device: name, ...from, ...threads, bus, cache, bootPriority: Number(device['boot.priority'] || '0'), limits: limitsOf(device) };
 }
 
 /** Empty: none. */

@@ -74,7 +74,8 @@ export class NicSpecs {
   /** @param name Inside of the instance. @throws Fault naming the device */
   async complete(instance: Owner, device: string, configured: Device, name: string): Promise<NicSpec> {
     const nic = this.networks.onHost(instance.project, configured);
-    const base = { ...this.known(instance, device, nic, name), bootPriority: Number(nic['boot.priority'] || '0') };
+    const bus = nic['io.bus'] === 'usb' ? ({ bus: 'usb' } as const) : {};
+    const base = { ...this.known(instance, device, nic, name), ...bus, bootPriority: Number(nic['boot.priority'] || '0') };
     return checked(await this.attached(instance, nic, { ...base, mtu: nic['mtu'] ? Number(nic['mtu']) : undefined }));
   }
 

@@ -173,7 +173,7 @@ const DEVICE_NAMES: Readonly<Partial<Record<DeviceKind, string>>> = {
 };
 
 /** Options that containers accept and do not need. */
-const OF_MACHINES = new Set(['boot.priority', 'io.bus', 'io.cache']);
+const OF_MACHINES = new Set(['boot.priority', 'io.bus', 'io.cache', 'io.threads']);
 
 function device(kind: DeviceKind): MetadataConfig[string][string]['keys'] {
   const types = (['container', 'virtual-machine'] as const).filter((type) => SUPPORTED_DEVICES[type].has(kind));

@@ -32,6 +32,7 @@ export function nicChanges(before: readonly NicSpec[], after: readonly NicSpec[]
   const same = (a: NicSpec, b: NicSpec): boolean =>
     a.device === b.device &&
     a.kind === b.kind &&
+    a.bus === b.bus &&
     a.name === b.name &&
     a.hostName === b.hostName &&
     a.hwaddr === b.hwaddr &&

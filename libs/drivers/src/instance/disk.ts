@@ -22,6 +22,8 @@ export interface DiskSpec {
   readonly readonly: boolean;
   readonly bus: 'virtio-scsi' | 'virtio-blk' | 'nvme' | 'usb';
   readonly cache: 'none' | 'writeback' | 'unsafe';
+  /** On `virtio-blk`: it has an I/O thread of its own, with at most so many workers. */
+  readonly threads?: number;
   /** The highest boots first. */
   readonly bootPriority: number;
   readonly limits: DiskLimits;

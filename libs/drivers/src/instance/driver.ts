@@ -45,8 +45,14 @@ export interface MountSpec {
   readonly made?: MadeSource;
   /** It is made but not mounted: another one has the target. */
   readonly shadowed?: boolean;
-  /** How a virtual machine gets it. Default: `virtiofs`. */
-  readonly bus?: '9p';
+  /** How a virtual machine gets it. Default: by virtiofs where the host has it, else by 9p. */
+  readonly bus?: '9p' | 'virtiofs';
+  /** What a virtual machine may cache of it, with virtiofs. Default: everything, for a second. */
+  readonly cache?: 'none' | 'metadata' | 'unsafe';
+  /** How many threads serve it, with virtiofs. */
+  readonly threads?: number;
+  /** The only owners that a virtual machine sees in it and can give to files. Default: all, with the ids of the host. */
+  readonly owners?: readonly IdRange[];
 }
 
 /** Seen from the instance: what comes in and what goes out. */
@@ -109,6 +115,8 @@ export interface NicSpec {
   readonly routed?: RoutedAddresses;
   /** Of a virtual machine, among its disks and interfaces: the highest boots first. */
   readonly bootPriority?: number;
+  /** Of a virtual machine. Default: virtio. */
+  readonly bus?: 'usb';
 }
 
 /** VLANs of a port of a bridge. */
@@ -181,6 +189,8 @@ export interface InstanceHandle {
   readonly pid: number;
   /** It was found again, and does not answer: it can only be killed until it does. */
   readonly isUnresponsive?: true;
+  /** It was started on a host that cannot virtualize. */
+  readonly isEmulated?: true;
 }
 
 /** `fenced`: its member had lost the cluster, and another one may run it by now. */

@@ -27,9 +27,9 @@ const host = (accelerator: QemuHost['accelerator']): QemuHost =>
 
 test('a processor that was plugged in goes, but waits for the next start where it is emulated', async () => {
   const [real, emulated] = [guest(), guest()];
-  expect(await setCpus(real.monitor, spec('1'), host('kvm'))).toBe(true);
+  await setCpus(real.monitor, spec('1'), host('kvm'));
   expect(real.commands).toContain('device_del');
-  expect(await setCpus(emulated.monitor, spec('1'), host('tcg'))).toBe(false);
+  await setCpus(emulated.monitor, spec('1'), host('tcg'));
   expect(emulated.commands).not.toContain('device_del');
 });
 

@@ -1,12 +1,17 @@
 import { parseCpuLimit } from '@incus/api/instance-limits.js';
 import { Fault } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
 import { cpusOfNodes } from '../../host/numa-nodes.js';
 import { runOk } from '../../host/process.js';
+import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec } from '../driver.js';
 import { formatCpuset } from '../lxc/cpu-assignment.js';
+import { setMemory } from './machine-memory.js';
 import { isLimited, throttleOf } from './qemu-disks.js';
+import { deviceId, nodeName, otherNode } from './qemu-names.js';
 import type { QemuHost } from './qemu-host.js';
 import type { QmpClient } from './qmp-client.js';
+import type { RunningMachine } from './running-machine.js';
 
 /** A place for a processor: filled when it has a path. */
 interface CpuPlace {
@@ -28,10 +33,10 @@ export function cpusFor({ id, config }: Pick<InstanceSpec, 'id' | 'config'>, { c
 
 /**
  * Gives a running guest as many processors as `limits.cpu` says, and each its own of the host where that names some.
- * @returns Whether all of it is done: what the guest booted with it keeps until its next start.
+ * The guest keeps those that it booted with until its next start.
  * @throws Fault `invalid` for more than QEMU has places for
  */
-export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<boolean> {
+export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<void> {
   const limit = spec.config['limits.cpu'];
   const parsed = parseCpuLimit(limit);
   const wanted = parsed === undefined ? 1 : parsed.kind === 'count' ? parsed.count : parsed.cpus.length;
@@ -49,15 +54,40 @@ export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: Qemu
   const tooMany = Math.max(0, present.length - wanted);
   for (const place of removable.slice(0, tooMany)) await monitor.run('device_del', { id: place['qom-path']?.slice(PLUGGED.length) });
   await pinCpus(monitor, limit, cpusFor(spec, host));
-  return tooMany <= removable.length;
+}
+
+/** On some buses the disk belongs to a part of the device, whose name only QEMU knows. */
+export async function limitDisk(monitor: QmpClient, { device, limits }: DiskSpec): Promise<void> {
+  const disks =
+    await monitor.run<readonly { readonly qdev?: string; readonly inserted?: { readonly 'node-name': string } }[]>('query-block');
+  const nodes = [nodeName(device), otherNode(nodeName(device))];
+  const id = disks.find(({ inserted }) => nodes.includes(inserted?.['node-name'] ?? ''))?.qdev ?? deviceId(device);
+  await monitor.run('block_set_io_throttle', { id, ...throttleOf(limits) });
 }
 
 /** What QEMU has no options for. */
-export async function setFirstLimits(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<void> {
-  for (const { device, limits } of spec.disks ?? [])
-    if (isLimited(limits)) await monitor.run('block_set_io_throttle', throttleOf(device, limits));
+export async function setFirstLimits({ monitor, process }: RunningMachine, spec: InstanceSpec, host: QemuHost): Promise<void> {
+  for (const disk of spec.disks ?? []) if (isLimited(disk.limits)) await limitDisk(monitor, disk);
+  if (spec.config['limits.disk.priority']) await setDiskPriority(process.pid, spec);
   const { 'limits.cpu': cpus, 'limits.cpu.nodes': nodes = '' } = spec.config;
   if (parseCpuLimit(cpus)?.kind === 'set' || nodes !== '') await pinCpus(monitor, cpus, cpusFor(spec, host));
+}
+
+/** Makes a running guest follow the `limits.*` keys that have changed. */
+export async function changeLimits(
+  { monitor, process }: RunningMachine,
+  host: QemuHost,
+  [before, after]: readonly [InstanceSpec, InstanceSpec],
+  undo: Undo,
+): Promise<void> {
+  const follow = async (keys: readonly string[], set: (spec: InstanceSpec) => Promise<void>): Promise<void> => {
+    if (keys.every((key) => before.config[key] === after.config[key])) return;
+    undo.add(`restore ${keys.join(' and ')}`, () => set(before));
+    await set(after);
+  };
+  await follow(['limits.disk.priority'], (spec) => setDiskPriority(process.pid, spec));
+  await follow(['limits.memory'], (spec) => setMemory(monitor, spec, host));
+  await follow(['limits.cpu', 'limits.cpu.nodes'], (spec) => setCpus(monitor, spec, host));
 }
 
 /** One of the host's for each of the guest's, where `limits.cpu` names them; else any of them. */
@@ -70,9 +100,10 @@ async function pinCpus(monitor: QmpClient, limit: string | undefined, hostCpus: 
   }
 }
 
-/** Takes memory from a running guest, or gives it back. @throws Fault for more than it was started with */
-export async function setMemory(monitor: QmpClient, bytes: number): Promise<void> {
-  const { 'base-memory': base } = await monitor.run<{ readonly 'base-memory': number }>('query-memory-size-summary');
-  if (bytes > base) throw new Fault('invalid', 'A running virtual machine cannot get more memory than it was started with: restart it');
-  await monitor.run('balloon', { value: bytes });
+/** The weight of QEMU on the host's disks, for I/O schedulers that know priorities. */
+async function setDiskPriority(processId: number, { config }: Pick<InstanceSpec, 'config'>): Promise<void> {
+  // From 7, the lowest, to 0. The default of the key gives the kernel's default.
+  const level = Math.round((10 - Number(config['limits.disk.priority'] || '5')) * 0.7);
+  // QEMU leads a process group of its own, which has all its threads.
+  await runOk(['ionice', '--class', 'best-effort', '--classdata', String(level), '--pgid', String(processId)]);
 }

@@ -5,13 +5,14 @@ import type { Undo } from '@incus/base/undo.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
 import type { DeviceChanges } from '../device-changes.js';
 import { bytesOfDisk } from '../../storage/disk-file.js';
-import type { DiskLimits, DiskSpec } from '../disk.js';
+import type { DiskSpec } from '../disk.js';
 import type { NicSpec } from '../driver.js';
 import type { UsbSpec } from '../host-device.js';
 import type { AgentDevices, QemuObject } from './guest-agents.js';
-import { diskDevice, diskNode, isLimited, isReadonly, needsPort, throttleOf } from './qemu-disks.js';
+import { diskDevice, diskNode, ioThread, ioThreadId, isLimited, isReadonly, needsPort } from './qemu-disks.js';
 import type { ReadyDisk } from './ready-disk.js';
 import { closeFiles, nodeAmong } from './disk-switch.js';
+import { limitDisk } from './live-limits.js';
 import { shareChardev, shareDevice } from './qemu-shares.js';
 import { deviceId, netdevId, nodeName } from './qemu-names.js';
 import { nicDevice, nicNetdev } from './qemu-nics.js';
@@ -50,10 +51,12 @@ export class LiveMachine {
     const set = await this.give(file, nodeName(spec.device));
     try {
       await this.monitor.run('blockdev-add', diskNode({ ...disk, path: `/dev/fdset/${set}` }));
+      const thread = ioThread(spec);
+      if (thread !== undefined) await this.monitor.run('object-add', thread);
       await this.addDevice(diskDevice(spec, undefined, address));
-      if (isLimited(spec.limits)) await this.limitDisk(spec.device, spec.limits);
+      if (isLimited(spec.limits)) await this.limitDisk(spec);
     } catch (error) {
-      await this.removeNode(spec.device);
+      await this.removeDisk(spec);
       throw error;
     }
   }
@@ -61,10 +64,11 @@ export class LiveMachine {
   async removeDisk({ device }: DiskSpec): Promise<void> {
     await this.removeDevice(device);
     await this.removeNode(device);
+    if ((await this.children('/objects')).includes(ioThreadId(device))) await this.monitor.run('object-del', { id: ioThreadId(device) });
   }
 
-  limitDisk(device: string, limits: DiskLimits): Promise<unknown> {
-    return this.monitor.run('block_set_io_throttle', throttleOf(device, limits));
+  limitDisk(disk: DiskSpec): Promise<void> {
+    return limitDisk(this.monitor, disk);
   }
 
   /** Tells the guest of disks that have grown. */
@@ -86,7 +90,7 @@ export class LiveMachine {
     const files = new Map([['tap', tap]]);
     try {
       if (this.hasVhostNet) files.set('vhost', openSync('/dev/vhost-net', 'r+'));
-      const address = await this.freePort(device);
+      const address = spec.bus === 'usb' ? undefined : await this.freePort(device);
       const nameOf = (kind: string): string => `${kind}-${netdevId(device)}`;
       for (const [kind, file] of files) await this.monitor.runWith(file, 'getfd', { fdname: nameOf(kind) });
       const ends = { fd: nameOf('tap'), ...(this.hasVhostNet ? { vhostfd: nameOf('vhost') } : {}) };
@@ -278,7 +282,7 @@ export async function changeDisks(
     await live.addDisk(await ready(disk));
   }
   for (const [before, after] of adjusted) {
-    undo.add(`restore the limits of ${after.device}`, async () => void (await live.limitDisk(before.device, before.limits)));
-    await live.limitDisk(after.device, after.limits);
+    undo.add(`restore the limits of ${after.device}`, () => live.limitDisk(before));
+    await live.limitDisk(after);
   }
 }

@@ -1,5 +1,7 @@
+import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import type { Topology } from './cpu-topology.js';
+import { MEMORY_SLOTS, type MemorySlots, presentMemory } from './machine-memory.js';
 import { isDeviceId } from './qemu-names.js';
 import type { QmpClient } from './qmp-client.js';
 
@@ -15,9 +17,29 @@ export interface MachineLayout {
   readonly ports: number;
   readonly topology: Topology;
   readonly memoryBytes: number;
+  readonly memorySlots?: MemorySlots | undefined;
+  /** Such as `pc-q35-7.2`: a newer QEMU takes the memory back as this machine. Earlier versions did not record it. */
+  readonly machineType?: string | undefined;
   /** By QEMU's id of the device. */
   readonly places: Readonly<Record<string, DevicePlace>>;
 }
+
+const count = z.int().nonnegative();
+
+/** A saved machine may come with a backup: nothing in it may add an option to QEMU's command line. */
+export const LayoutSchema: z.ZodType<MachineLayout> = z.object({
+  ports: count.max(255),
+  topology: z.object({ cpus: count, maxcpus: count }),
+  memoryBytes: count,
+  memorySlots: z
+    .object({ roomBytes: count, modules: z.array(z.object({ slot: count, addr: count, size: count })).max(MEMORY_SLOTS) })
+    .optional(),
+  machineType: z
+    .string()
+    .regex(/^[\w.-]+$/)
+    .optional(),
+  places: z.record(z.string(), z.union([z.object({ bus: z.string() }), z.object({ scsiId: count })])),
+});
 
 interface QemuObjectEntry {
   readonly name: string;
@@ -28,10 +50,11 @@ interface QemuObjectEntry {
 const PERIPHERAL = '/machine/peripheral';
 
 export async function layoutOf(monitor: QmpClient): Promise<MachineLayout> {
-  const [entries, cpus, memory] = await Promise.all([
+  const [entries, cpus, memory, machineType] = await Promise.all([
     monitor.run<readonly QemuObjectEntry[]>('qom-list', { path: PERIPHERAL }),
     monitor.run<readonly { readonly 'qom-path'?: string }[]>('query-hotpluggable-cpus'),
-    monitor.run<{ readonly 'base-memory': number }>('query-memory-size-summary'),
+    presentMemory(monitor),
+    monitor.run<string>('qom-get', { path: '/machine', property: 'type' }),
   ]);
   const places: Record<string, DevicePlace> = {};
   for (const { name, type } of entries) {
@@ -43,7 +66,9 @@ export async function layoutOf(monitor: QmpClient): Promise<MachineLayout> {
   return {
     ports: entries.filter(({ name }) => /^qemu_pcie\d+$/.test(name)).length,
     topology: { cpus: cpus.filter((cpu) => cpu['qom-path'] !== undefined).length, maxcpus: cpus.length },
-    memoryBytes: memory['base-memory'],
+    memoryBytes: memory.bootBytes,
+    memorySlots: memory.slots,
+    machineType: machineType.replace(/-machine$/, ''),
     places,
   };
 }

@@ -1,6 +1,5 @@
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseMemoryLimit } from '@incus/api/instance-limits.js';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, type ProcessIdentity, startDetached } from '../../host/detached.js';
 import type { DiskSpec } from '../disk.js';
@@ -13,6 +12,7 @@ import { prepareFirmware } from './firmware.js';
 import { firmwareStrings } from './firmware-strings.js';
 import type { AgentDevices } from './guest-agents.js';
 import type { MachineLayout } from './machine-layout.js';
+import { memoryOf, slotsFor } from './machine-memory.js';
 import { makeDisc } from './made-discs.js';
 import type { PassedFunction } from './passed-functions.js';
 import { type CommandLine, type QemuPlan, renderQemu } from './qemu-config.js';
@@ -53,9 +53,6 @@ export function filesOf(paths: QemuPaths, key: string): MachineFiles {
   };
 }
 
-/** Memory of a virtual machine without `limits.memory`. */
-const DEFAULT_MEMORY = '1GiB';
-
 /** Of what QEMU is given besides its standard streams. */
 export const FIRST_DESCRIPTOR = 3;
 
@@ -95,9 +92,10 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
   for (const disk of spec.disks ?? []) disks.push(await readyDisk(disk, await discOf(disk, spec, files, agent?.folder)));
   const plan: QemuPlan = {
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
-    ...{ program: host.program, accelerator: host.accelerator, hasSpice: host.hasSpice },
+    ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice },
     topology: layout?.topology ?? topologyOf(spec.config['limits.cpu'], host.cpus.length),
     memoryBytes: layout?.memoryBytes ?? memoryOf(spec, host),
+    memorySlots: layout === undefined ? slotsFor(spec, host) : layout.memorySlots,
     firmware: await prepareFirmware(spec),
     firmwareStrings: await firmwareStrings(spec.config, files.folder),
   };
@@ -114,9 +112,6 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
   if (process === undefined) throw await failure();
   return { process, argv, failure };
 }
-
-export const memoryOf = ({ config }: Pick<InstanceSpec, 'config'>, { memoryBytes }: Pick<QemuHost, 'memoryBytes'>): number =>
-  parseMemoryLimit(config['limits.memory'] || DEFAULT_MEMORY, memoryBytes) ?? 0;
 
 /** Empty folders for a start, and nothing that could be taken for this run's. */
 export async function prepareFolders(paths: QemuPaths, spec: InstanceSpec): Promise<void> {

@@ -31,9 +31,10 @@ function plan(changes: Partial<InstanceSpec> = {}, more: Partial<QemuPlan> = {})
     ...changes,
   };
   return {
-    ...{ spec, program: 'qemu-system-x86_64', accelerator: 'kvm', hasSpice: true, topology: { cpus: 1, maxcpus: 4 } },
+    ...{ spec, program: 'qemu-system-x86_64', version: '7.2.22', accelerator: 'kvm', hasSpice: true, topology: { cpus: 1, maxcpus: 4 } },
     ...{
       memoryBytes: 2 ** 30,
+      memorySlots: undefined,
       firmware: { kind: 'uefi', code: '/fw', nvram: '/v/vars.fd' },
       agent: undefined,
       functions: [],
@@ -102,6 +103,29 @@ describe('command line of QEMU', () => {
     expect(devices(words).get('dev-incus_fast')).toMatchObject({ driver: 'vhost-user-fs-pci', tag: 'incus_fast' });
     expect(devices(words).get('dev-incus_old')).toMatchObject({ driver: 'virtio-9p-pci', mount_tag: 'incus_old', fsdev: 'incus_old' });
     expect(given(words, '-fsdev')).toEqual(['local,id=incus_old,path=/srv/a,,b,security_model=none,readonly=on']);
+  });
+
+  test('QEMU drops its rights by the option that its version has', () => {
+    const options = (version: string): string[][] =>
+      ['-runas', '-run-with'].map((option) => given(renderQemu(plan({}, { version })), option));
+    expect(options('9.0.2')).toEqual([['65534:65534'], []]);
+    expect(options('10.0.2')).toEqual([[], ['user=65534:65534']]);
+  });
+
+  test('a saved machine comes back as the same type, with its memory modules in their places', () => {
+    const memorySlots = { roomBytes: 2 ** 30, modules: [{ slot: 0, addr: 2 ** 32, size: 2 ** 27 }] };
+    const layout = { ports: 13, topology: { cpus: 1 }, memoryBytes: 2 ** 30, memorySlots, machineType: 'pc-q35-7.2', places: {} };
+    const words = renderQemu(plan({ disks: [], nics: [] }, { layout, memorySlots }));
+    expect(given(words, '-machine')[0]).toMatch(/^pc-q35-7\.2,/);
+    expect(given(words, '-m')).toEqual(['size=1048576K,slots=8,maxmem=2097152K']);
+    expect(devices(words).get('qemu_dimm0')).toMatchObject({ driver: 'pc-dimm', slot: 0, addr: 2 ** 32 });
+  });
+
+  test('an interface on the USB bus takes no port, and a disk gets its I/O thread', () => {
+    const words = renderQemu(plan({ nics: [nic('eth0', { bus: 'usb' })], disks: [disk('root', { bus: 'virtio-blk', threads: 4 })] }));
+    expect(devices(words).get('dev-incus_eth0')).toMatchObject({ driver: 'usb-net', bus: 'qemu_usb.0' });
+    expect(devices(words).get('dev-incus_root')).toMatchObject({ bus: 'qemu_pcie4', iothread: 'io-incus_root' });
+    expect(given(words, '-object')).toContain('{"qom-type":"iothread","id":"io-incus_root","thread-pool-max":4}');
   });
 
   test('firmware tables name Incus', () => {

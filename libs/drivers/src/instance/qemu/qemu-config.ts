@@ -6,16 +6,18 @@ import type { Topology } from './cpu-topology.js';
 import type { Firmware } from './firmware.js';
 import { bootOrder } from './boot-order.js';
 import { type MachineLayout, placeIn } from './machine-layout.js';
+import { MEMORY_SLOTS, memoryObject, type MemorySlots, moduleDevice, moduleMemoryId } from './machine-memory.js';
 import type { PassedFunction } from './passed-functions.js';
 import { type PcieAddress, PciePorts } from './pcie-ports.js';
 import { type ReadyTpm, tpmWords } from './machine-tpm.js';
 import { deviceId } from './qemu-names.js';
-import { diskDevice, diskNode, portFor } from './qemu-disks.js';
+import { diskDevice, diskNode, ioThread, portFor } from './qemu-disks.js';
 import type { ReadyDisk } from './ready-disk.js';
 import { chardev, json, listed, type Words } from './qemu-options.js';
 import { functionDevice, functionId } from './qemu-hardware.js';
 import { nicDevice, nicNetdev, type ReadyNic } from './qemu-nics.js';
 import { shareWords } from './qemu-shares.js';
+import { isAtLeast } from './qemu-version.js';
 import { withRawConfig } from './raw-config.js';
 import { rawArguments } from './raw-options.js';
 import type { ReadyShare } from './shared-folders.js';
@@ -39,11 +41,13 @@ export type CommandLine = [program: string, ...words: string[]];
 export interface QemuPlan {
   readonly spec: InstanceSpec;
   readonly program: string;
+  readonly version: string;
   /** `tcg`: the host cannot virtualize, so QEMU translates the guest's code. */
   readonly accelerator: 'kvm' | 'tcg';
   readonly hasSpice: boolean;
   readonly topology: Topology;
   readonly memoryBytes: number;
+  readonly memorySlots: MemorySlots | undefined;
   /** Undefined: the instance brings its own, with `raw.qemu`. */
   readonly firmware: Firmware | undefined;
   readonly disks: readonly ReadyDisk[];
@@ -75,13 +79,14 @@ export function renderQemu(plan: QemuPlan): CommandLine {
   const order = bootOrder(spec);
   // Devices are rendered first: they decide which ports there are.
   const own = builtInDevices(plan, ports);
-  const nics = plan.nics.flatMap((nic) => [
-    ...json('-netdev', nicNetdev(nic)),
-    ...json('-device', nicDevice(nic.spec, order.get(nic.spec.device), ports.nextFor(deviceId(nic.spec.device)))),
-  ]);
+  const nics = plan.nics.flatMap((nic) => {
+    const port = nic.spec.bus === 'usb' ? undefined : ports.nextFor(deviceId(nic.spec.device));
+    return [...json('-netdev', nicNetdev(nic)), ...json('-device', nicDevice(nic.spec, order.get(nic.spec.device), port))];
+  });
   const functions = plan.functions.flatMap((passed) =>
     json('-device', functionDevice(passed, passed.index === 0 ? order.get(passed.device) : undefined, ports.nextFor(functionId(passed)))),
   );
+  const threads = plan.disks.map((disk) => ioThread(disk.spec)).flatMap((thread) => (thread === undefined ? [] : json('-object', thread)));
   const disks = plan.disks.flatMap((disk) => [
     ...json('-blockdev', diskNode(disk)),
     ...json('-device', { ...diskDevice(disk.spec, order.get(disk.spec.device), portFor(ports, disk.spec)), ...scsiIdOf(disk.spec, plan) }),
@@ -97,6 +102,7 @@ export function renderQemu(plan: QemuPlan): CommandLine {
     ...own,
     ...nics,
     ...functions,
+    ...threads,
     ...disks,
     ...shares,
     ...(plan.tpm === undefined ? [] : tpmWords(plan.tpm)),
@@ -107,9 +113,8 @@ export function renderQemu(plan: QemuPlan): CommandLine {
 
 function machine(plan: QemuPlan): Words {
   const { spec, accelerator, topology, firmware, hasSpice } = plan;
-  const { machine: type } = architectureOf(spec);
+  const type = plan.layout?.machineType ?? architectureOf(spec).machine;
   const isX86 = spec.architecture === 'x86_64';
-  const memory = memorySize(plan);
   const flash = firmware?.kind === 'uefi' ? { pflash0: 'qemu_firmware', pflash1: 'qemu_nvram' } : {};
   const split = isTrue(spec.config['security.iommu']) && isX86 ? { 'kernel-irqchip': 'split' } : {};
   return [
@@ -117,14 +122,15 @@ function machine(plan: QemuPlan): Words {
     '-S',
     ...listed('-name', '', { guest: spec.name }),
     ...['-uuid', spec.uuid, '-D', plan.logFile],
-    ...['-nodefaults', '-no-user-config', '-display', 'none', '-runas', plan.user],
+    ...['-nodefaults', '-no-user-config', '-display', 'none'],
+    // QEMU 10 has only the newer option.
+    ...(isAtLeast(plan.version, 9, 1) ? listed('-run-with', '', { user: plan.user }) : ['-runas', plan.user]),
     // Programs that QEMU would start, and rights that it would get back, are none it needs.
     ...listed('-sandbox', 'on', { obsolete: 'deny', elevateprivileges: 'allow', spawn: 'deny', resourcecontrol: 'deny' }),
     ...listed('-machine', type, { accel: accelerator, graphics: false, usb: false, 'memory-backend': 'mem0', ...flash, ...split }),
     ...['-cpu', accelerator === 'kvm' ? 'host' : 'max'],
     ...listed('-smp', '', { ...topology }),
-    ...listed('-m', '', { size: `${memory / 1024}K` }),
-    ...json('-object', memoryObject(spec, memory)),
+    ...memoryWords(plan),
     ...(isX86 ? ['-global', 'ICH9-LPC.disable_s3=1', '-global', 'ICH9-LPC.disable_s4=0'] : []),
     ...listed('-boot', '', { strict: true }),
     ...listed('-smbios', '', { type: 1, manufacturer: 'Linux Containers', product: 'Incus', uuid: spec.uuid }),
@@ -148,6 +154,10 @@ const architectureOf = ({ architecture }: InstanceSpec): Architecture => ARCHITE
  */
 const UNEVEN_BYTES = 8 * 1024;
 
+/** Memory modules cannot have such a size: a guest with one has to pause while its memory is sent. */
+export const missesWritesToModules = ({ accelerator, version }: Pick<QemuPlan, 'accelerator' | 'version'>): boolean =>
+  accelerator === 'tcg' && !isAtLeast(version, 9, 0);
+
 /** In bytes. */
 function memorySize({ spec, accelerator, layout, memoryBytes }: QemuPlan): number {
   if (layout !== undefined) return memoryBytes;
@@ -155,11 +165,18 @@ function memorySize({ spec, accelerator, layout, memoryBytes }: QemuPlan): numbe
   return Math.ceil(memoryBytes / 2 ** 20) * 2 ** 20 + (isEven ? 0 : UNEVEN_BYTES);
 }
 
-/** Shared, so that programs beside QEMU can serve devices of the guest. */
-function memoryObject({ config }: InstanceSpec, size: number): QemuObject {
-  const base = { id: 'mem0', size, share: true };
-  if (!isTrue(config['limits.memory.hugepages'])) return { 'qom-type': 'memory-backend-memfd', ...base };
-  return { 'qom-type': 'memory-backend-memfd', ...base, hugetlb: true, prealloc: true };
+function memoryWords(plan: QemuPlan): Words {
+  const { spec, memorySlots } = plan;
+  const bytes = memorySize(plan);
+  const room = memorySlots === undefined ? {} : { slots: MEMORY_SLOTS, maxmem: `${(bytes + memorySlots.roomBytes) / 1024}K` };
+  return [
+    ...listed('-m', '', { size: `${bytes / 1024}K`, ...room }),
+    ...json('-object', memoryObject(spec, 'mem0', bytes)),
+    ...(memorySlots?.modules ?? []).flatMap(({ slot, addr, size }) => [
+      ...json('-object', memoryObject(spec, moduleMemoryId(slot), size)),
+      ...json('-device', { ...moduleDevice(slot), addr }),
+    ]),
+  ];
 }
 
 function firmwareWords(firmware: Firmware | undefined): Words {

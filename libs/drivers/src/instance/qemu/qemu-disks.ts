@@ -19,19 +19,35 @@ export function diskNode({ spec, path, isBlockDevice, canBypassCache }: ReadyDis
   };
 }
 
+export const ioThreadId = (device: string): string => `io-${nodeName(device)}`;
+
+/** Serves a disk outside of QEMU's main loop. Undefined: the disk has none. */
+export const ioThread = ({ device, threads }: DiskSpec): QemuObject | undefined =>
+  threads === undefined ? undefined : { 'qom-type': 'iothread', id: ioThreadId(device), 'thread-pool-max': threads };
+
 export const isReadonly = ({ readonly, kind }: DiskSpec): boolean => readonly || kind === 'cdrom';
 
 /** Whether the disk has a PCI Express port of its own. */
 export const needsPort = ({ bus }: DiskSpec): boolean => bus === 'virtio-blk' || bus === 'nvme';
 
 /** What the guest sees. @param address For those that {@link needsPort}. */
-export function diskDevice({ device, bus, kind }: DiskSpec, bootIndex: number | undefined, address: PcieAddress | undefined): QemuObject {
+export function diskDevice(
+  { device, bus, kind, threads }: DiskSpec,
+  bootIndex: number | undefined,
+  address: PcieAddress | undefined,
+): QemuObject {
   const id = deviceId(device);
   const common = { id, drive: nodeName(device), ...(bootIndex === undefined ? {} : { bootindex: bootIndex }) };
   const serial = serialOf(device, bus);
   switch (bus) {
     case 'virtio-blk':
-      return { driver: 'virtio-blk-pci', ...common, serial, ...address };
+      return {
+        driver: 'virtio-blk-pci',
+        ...common,
+        serial,
+        ...address,
+        ...(threads === undefined ? {} : { iothread: ioThreadId(device) }),
+      };
     case 'nvme':
       return { driver: 'nvme', ...common, serial, ...address };
     case 'usb':
@@ -44,9 +60,8 @@ export function diskDevice({ device, bus, kind }: DiskSpec, bootIndex: number | 
 }
 
 /** For QEMU's command of this name; zeros lift the limits. */
-export function throttleOf(device: string, limits: DiskLimits): QemuObject {
+export function throttleOf(limits: DiskLimits): QemuObject {
   return {
-    id: deviceId(device),
     bps: 0,
     bps_rd: limits.readBytesPerSecond ?? 0,
     bps_wr: limits.writtenBytesPerSecond ?? 0,

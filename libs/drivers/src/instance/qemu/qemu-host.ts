@@ -19,6 +19,8 @@ export interface QemuHost {
   /** The kernel moves network packets itself. */
   readonly hasVhostNet: boolean;
   readonly memoryBytes: number;
+  /** Width of the physical addresses that guests have. */
+  readonly addressBits: number;
   readonly cpus: readonly number[];
   readonly numaNodes: NumaNodes;
   /** When the kernel started, in milliseconds since the epoch. */
@@ -31,6 +33,9 @@ const PACKAGES: Readonly<Record<string, string>> = { x86_64: 'qemu-system-x86', 
 /** With JSON for devices and network interfaces. */
 const OLDEST = 7.2;
 
+/** Of an emulated processor. */
+const ADDRESS_BITS = 40;
+
 const isUsable = (path: string): Promise<boolean> =>
   access(path, constants.R_OK | constants.W_OK).then(
     () => true,
@@ -38,19 +43,20 @@ const isUsable = (path: string): Promise<boolean> =>
   );
 
 /** Some hosts have the device without a processor that virtualizes: there it runs prepared Linux kernels, and no firmware. */
-async function hasKvm(): Promise<boolean> {
+async function hasKvm(cpuInfo: string): Promise<boolean> {
   if (!(await isUsable('/dev/kvm'))) return false;
-  return process.arch !== 'x64' || /^flags\s*:.* (vmx|svm)\b/m.test(await readFile('/proc/cpuinfo', 'utf8'));
+  return process.arch !== 'x64' || /^flags\s*:.* (vmx|svm)\b/m.test(cpuInfo);
 }
 
 export async function lookAtQemu(): Promise<QemuHost> {
   const architecture = KERNEL_NAMES[process.arch] ?? process.arch;
   const program = `qemu-system-${architecture}`;
+  const cpuInfo = await readFile('/proc/cpuinfo', 'utf8');
   const [said, spice, firmware, kvm, hasVhostNet, online] = await Promise.all([
     run([program, '--version']).catch(() => undefined),
     run([program, '-spice', 'help']).catch(() => undefined),
     missingFirmware(architecture),
-    hasKvm(),
+    hasKvm(cpuInfo),
     isUsable('/dev/vhost-net'),
     readFile('/sys/devices/system/cpu/online', 'utf8'),
   ]);
@@ -66,6 +72,7 @@ export async function lookAtQemu(): Promise<QemuHost> {
     hasSpice: spice?.stdout.includes('disable-ticketing') === true,
     hasVhostNet,
     memoryBytes: totalmem(),
+    addressBits: kvm ? Number(/(\d+) bits physical/.exec(cpuInfo)?.[1] ?? ADDRESS_BITS) : ADDRESS_BITS,
     cpus: parseNumberRanges(online.trim()),
     numaNodes: await readNumaNodes(),
     bootedAtMs: Date.now() - uptime() * 1000,

@@ -19,12 +19,12 @@ export function nicNetdev({ spec, tap, isInKernel }: ReadyNic): QemuObject {
   return 'ifname' in tap ? { ...base, ifname: tap.ifname, script: 'no', downscript: 'no' } : { ...base, ...tap };
 }
 
-/** What the guest sees. */
-export function nicDevice(spec: NicSpec, bootIndex: number | undefined, address: PcieAddress): QemuObject {
-  return {
-    ...{ driver: 'virtio-net-pci', id: deviceId(spec.device), netdev: netdevId(spec.device), mac: spec.hwaddr },
+/** What the guest sees. @param address Undefined on the USB bus. */
+export function nicDevice(spec: NicSpec, bootIndex: number | undefined, address: PcieAddress | undefined): QemuObject {
+  const common = {
+    ...{ id: deviceId(spec.device), netdev: netdevId(spec.device), mac: spec.hwaddr },
     ...(bootIndex === undefined ? {} : { bootindex: bootIndex }),
-    ...(spec.mtu === undefined ? {} : { host_mtu: spec.mtu }),
-    ...address,
   };
+  if (spec.bus === 'usb') return { driver: 'usb-net', ...common, bus: 'qemu_usb.0' };
+  return { driver: 'virtio-net-pci', ...common, ...(spec.mtu === undefined ? {} : { host_mtu: spec.mtu }), ...address };
 }

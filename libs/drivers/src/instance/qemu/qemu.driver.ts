@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isTrueOrEmpty } from '@incus/api/go-text.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -40,7 +41,7 @@ import { agentIsOffline } from './agent/agent-connections.js';
 import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import { AGENT_DEVICE, type AgentDevices, type GuestAgents } from './guest-agents.js';
 import { checkImageRequirements } from './image-requirements.js';
-import { setCpus, setFirstLimits, setMemory } from './live-limits.js';
+import { changeLimits, setFirstLimits } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
 import { changeDisks, LiveMachine } from './live-machine.js';
 import { changeShares } from './live-shares.js';
@@ -48,11 +49,11 @@ import { announceMachine, type ArrivingState, MEMORY, receiveState, sendState } 
 import { endMachine } from './machine-end.js';
 import { changeHardware, lockMemory } from './machine-hardware.js';
 import { MachineHelpers } from './machine-helpers.js';
+import { memoryOf, presentMemory } from './machine-memory.js';
 import { MachineNics } from './machine-nics.js';
 import {
   FIRST_DESCRIPTOR,
   filesOf,
-  memoryOf,
   prepareFolders,
   type QemuPaths,
   readyWhileRunning,
@@ -69,7 +70,7 @@ import { liveObstacle } from './live-obstacle.js';
 import { STANDING_STILL, statusOf, UNFINISHED } from './machine-status.js';
 import { dumpMemory } from './memory-dump.js';
 import { PassedFunctions } from './passed-functions.js';
-import { type CommandLine, SOCKETS } from './qemu-config.js';
+import { type CommandLine, missesWritesToModules, SOCKETS } from './qemu-config.js';
 import { lookAtQemu, type QemuHost } from './qemu-host.js';
 import { OperatorStages } from './raw-commands.js';
 import { RunningMachine } from './running-machine.js';
@@ -175,7 +176,11 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       const connection = await connect(MEMORY);
       await announceMachine(monitor, connection, disks);
       await mirrors.begin(spec, connect, { disks, signal, onProgress });
-      await this.savable(machine, spec, () => sendState(monitor, connection, { folder, signal, beforeLast: () => mirrors.finish() }));
+      await this.savable(machine, spec, async () => {
+        if (missesWritesToModules(await this.usableHost(spec)) && (await presentMemory(monitor)).slots?.modules.length)
+          await monitor.run('stop');
+        await sendState(monitor, connection, { folder, signal, beforeLast: () => mirrors.finish() });
+      });
     } catch (error) {
       await endMirrors(monitor);
       await rm(join(folder, MOVING), { force: true });
@@ -248,7 +253,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       // The agent applies templates at every boot, and reboots after those of cloud-init.
       machine.needsNewProcess = saved !== undefined || (await exists(join(spec.volumePath, AGENT_TEMPLATES)));
       await stages.run('early', machine.monitor, argv);
-      await setFirstLimits(machine.monitor, spec, host);
+      await setFirstLimits(machine, spec, host);
       const devices = saved !== undefined && 'disks' in saved ? saved.disks : [];
       const arriving =
         accept === undefined ? undefined : await receiveDisks(machine.monitor, folder, { disks: spec.disks ?? [], devices, accept });
@@ -265,7 +270,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
       if (saved !== undefined && agent !== undefined) await this.plugAgent(machine, agent).catch(leaveForLater);
-      return { pid: process.pid };
+      return { pid: process.pid, ...(host.accelerator === 'tcg' ? { isEmulated: true } : {}) };
     } catch (error) {
       await this.machines.abandon(spec);
       await this.release(spec);
@@ -371,7 +376,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const machine = await this.machines.require(after);
     const host = await this.usableHost(after);
     const live = new LiveMachine(machine.monitor, host.hasVhostNet);
-    const changed = (key: string): boolean => before.config[key] !== after.config[key];
+    // Some changes, such as those of firmware and boot order, take effect only then.
+    machine.needsNewProcess = true;
     await Undo.run(async (undo) => {
       await changeDisks(live, diskChanges(before.disks ?? [], after.disks ?? []), readyWhileRunning(this.paths, after), undo);
       await live.growDisks(after.disks ?? []);
@@ -382,17 +388,12 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await changeHardware({ live, functions: this.functionsOf(after), pid: machine.process.pid }, before, after, undo);
       undo.add('restore proxies', () => this.proxies.follow(after.key, machine.process, before.proxies));
       await this.proxies.follow(after.key, machine.process, after.proxies);
-      if (changed('security.guestapi')) {
+      if (before.config['security.guestapi'] !== after.config['security.guestapi']) {
         const isReady = await this.hasAgent(machine, after);
         undo.add('restore security.guestapi', async () => this.agents?.followGuestApi(before, isReady));
         await this.agents?.followGuestApi(after, isReady);
       }
-      if (changed('limits.memory')) {
-        undo.add('restore limits.memory', () => setMemory(machine.monitor, memoryOf(before, host)));
-        await setMemory(machine.monitor, memoryOf(after, host));
-      }
-      const isPinned = !changed('limits.cpu') && !changed('limits.cpu.nodes');
-      if (!isPinned && !(await setCpus(machine.monitor, after, host))) machine.needsNewProcess = true;
+      await changeLimits(machine, host, [before, after], undo);
     });
   }
 
@@ -462,7 +463,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   private async figuresOf({ spec, handle }: MeasuredInstance): Promise<InstanceFigures> {
     const machine = await this.machines.require(spec);
-    const told = (await this.hasAgent(machine, spec)) ? await this.agents?.figures(spec).catch(() => undefined) : undefined;
+    const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.hasAgent(machine, spec));
+    const told = asksAgent ? await this.agents?.figures(spec).catch(() => undefined) : undefined;
     return told ?? hostFigures(machine.monitor, await this.seen(machine, spec, handle));
   }
 

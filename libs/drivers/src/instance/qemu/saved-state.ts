@@ -1,9 +1,10 @@
-import { closeSync, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { layoutOf, type MachineLayout } from './machine-layout.js';
+import { layoutOf, LayoutSchema, type MachineLayout } from './machine-layout.js';
 import type { QmpClient } from './qmp-client.js';
+import { flushFile } from './ready-disk.js';
 
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;
@@ -37,6 +38,7 @@ export async function writeState(monitor: QmpClient, path: string, signal: Abort
   try {
     writeSync(descriptor, await headerOf(monitor));
     await sendMemory(monitor, descriptor, signal);
+    await flushFile(path);
   } catch (error) {
     await rm(path, { force: true });
     throw error;
@@ -47,7 +49,8 @@ export async function writeState(monitor: QmpClient, path: string, signal: Abort
 
 /** The caller closes it. @throws Fault `invalid` for a file that is none of ours */
 export function openState(path: string): SavedState {
-  const descriptor = openSync(path, 'r');
+  // An imported volume may hold a link or a pipe here.
+  const descriptor = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     const header = Buffer.alloc(HEADER_BYTES);
     const size = readSync(descriptor, header, 0, HEADER_BYTES, null);
@@ -60,13 +63,14 @@ export function openState(path: string): SavedState {
 
 export function layoutIn(header: string): MachineLayout {
   const { format, layout } = parsed(header);
-  if (format === FORMAT && layout !== undefined) return layout;
+  const checked = LayoutSchema.safeParse(layout);
+  if (format === FORMAT && checked.success) return checked.data;
   throw invalid('The saved state of the instance cannot be read: start it without the state');
 }
 
-function parsed(text: string): { readonly format?: string; readonly layout?: MachineLayout } {
+function parsed(text: string): { readonly format?: string; readonly layout?: unknown } {
   try {
-    return JSON.parse(text) as { readonly format?: string; readonly layout?: MachineLayout };
+    return (JSON.parse(text) as object | null) ?? {};
   } catch {
     // Another server's, or cut off.
     return {};

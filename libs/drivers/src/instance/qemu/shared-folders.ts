@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, notImplemented } from '@incus/base/fault.js';
-import type { MountSpec } from '../driver.js';
+import { NOBODY } from '../../host/process.js';
+import type { IdRange, MountSpec } from '../driver.js';
 import type { MachineHelpers } from './machine-helpers.js';
 
 /** The program that serves a folder of the host to a guest, in the places of distributions. */
@@ -23,10 +24,14 @@ export async function serveFolders(helpers: MachineHelpers, mounts: readonly Mou
   for (const mount of mounts) {
     if (mount.shadowed === true) continue;
     requireFolder(mount);
-    shares.push({ spec: mount, socket: mount.bus === '9p' ? undefined : await serveFolder(helpers, mount) });
+    shares.push({ spec: mount, socket: isBy9p(mount, PLACES.some(existsSync)) ? undefined : await serveFolder(helpers, mount) });
   }
   return shares;
 }
+
+/** 9p stands in for a missing virtiofsd where it can do what is asked for. */
+export const isBy9p = ({ bus, made, owners }: Pick<MountSpec, 'bus' | 'made' | 'owners'>, hasVirtiofsd: boolean): boolean =>
+  bus === '9p' || (bus === undefined && !hasVirtiofsd && made === undefined && owners === undefined);
 
 function requireFolder({ device, isFile, made, bus }: MountSpec): void {
   if (made?.kind === 'part' && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
@@ -43,35 +48,61 @@ export async function serveFolder(helpers: MachineHelpers, spec: MountSpec): Pro
     throw new Fault('invalid', `Device "${device}" needs virtiofsd to share a folder: install the package "virtiofsd"`);
   const command = (socket: string): [string, ...string[]] => {
     const served = spec.made === undefined ? spec.source : join(helpers.folder, `${socket}.shared`);
-    return withRights(spec, served, helpers.sidecarPath, [program, ...optionsOf(program, served, socket)]);
+    return withRights(spec, served, helpers.sidecarPath, [program, ...optionsOf(program, socket, { ...spec, source: served })]);
   };
   return helpers.start({ device, purpose: 'share the folder', command });
 }
 
+/** Values of `io.cache` in the words of virtiofsd. QEMU's own cannot cache metadata alone. */
+const CACHES = { none: 'never', metadata: 'metadata', unsafe: 'always' } as const;
+const CACHES_OF_QEMU = { none: 'none', metadata: 'none', unsafe: 'always' } as const;
+
 /** Pure. A comma in a path is no new option. */
-export function optionsOf(program: string, source: string, socket: string): string[] {
-  if (program === OF_QEMU) return [`--socket-path=${socket}`, '-f', '-o', `source=${source.replace(/[\\,]/g, '\\$&')},xattr,cache=auto`];
-  return [`--socket-path=${socket}`, `--shared-dir=${source}`, '--cache=auto', '--xattr', '--announce-submounts'];
+export function optionsOf(
+  program: string,
+  socket: string,
+  { source, cache, threads }: Pick<MountSpec, 'source' | 'cache' | 'threads'>,
+): string[] {
+  const mode = cache === undefined ? 'auto' : (program === OF_QEMU ? CACHES_OF_QEMU : CACHES)[cache];
+  const common = [`--socket-path=${socket}`, ...(threads === undefined ? [] : [`--thread-pool-size=${threads}`])];
+  if (program === OF_QEMU) return [...common, '-f', '-o', `source=${source.replace(/[\\,]/g, '\\$&')},xattr,cache=${mode}`];
+  return [...common, `--shared-dir=${source}`, `--cache=${mode}`, '--xattr', '--announce-submounts'];
+}
+
+/** Lines of a map for a mount: from ids on disk to those of the guest. Without any of a kind, the guest's root is `nobody`. */
+function mapOf(owners: readonly IdRange[], wanted: 'uid' | 'gid'): string {
+  const ranges = owners.filter(({ kind }) => kind === wanted || kind === 'both');
+  return ranges.map(({ hostId, containerId, count }) => `${hostId} ${containerId} ${count}\n`).join('') || `${NOBODY} 0 1\n`;
 }
 
 /**
- * The program sees what it serves through a mount of its own: read-only where the folder is, as the guest may ask for writing whatever it
- * was told, and not to be led out of where it belongs when it is a part of something.
+ * The program sees what it serves through a mount of its own, which the guest cannot get around: read-only where the folder is, with
+ * the guest's owners, and without a way out when it is a part of something.
  */
 function withRights(
-  { readonly, made }: MountSpec,
+  { readonly, made, owners }: MountSpec,
   served: string,
   sidecarPath: string,
   command: [string, ...string[]],
 ): [string, ...string[]] {
   const part = made?.kind === 'part' ? made : undefined;
-  if (!readonly && part === undefined) return command;
-  const [mount, ...values] =
-    part === undefined ? ['mount --bind "$1" "$1"'] : ['"$2" stage "$3" "$4" "$1"', sidecarPath, part.directory, part.path];
-  const script = [
-    ...['set -eu', mount ?? ''],
-    ...(readonly ? ['mount -o remount,bind,ro "$1"'] : []),
-    ...[`shift ${1 + values.length}`, 'exec "$@"'],
+  if (!readonly && part === undefined && owners === undefined) return command;
+  const steps = [
+    part === undefined ? ['mount', '--bind', served, served] : [sidecarPath, 'stage', part.directory, part.path, served],
+    ...(owners === undefined ? [] : [[sidecarPath, 'idmap', served, mapOf(owners, 'uid'), mapOf(owners, 'gid')]]),
+    ...(readonly ? [['mount', '-o', 'remount,bind,ro', served]] : []),
   ];
-  return ['unshare', '--mount', '--propagation=private', 'sh', '-c', script.join('\n'), 'sh', served, ...values, ...command];
+  // The script only names its arguments: no path becomes part of it.
+  const lines = steps.map((words) => `${words.map((_word, index) => `"$${index + 1}"`).join(' ')}; shift ${words.length}`);
+  return [
+    'unshare',
+    '--mount',
+    '--propagation=private',
+    'sh',
+    '-euc',
+    [...lines, 'exec "$@"'].join('\n'),
+    'sh',
+    ...steps.flat(),
+    ...command,
+  ];
 }
