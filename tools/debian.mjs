@@ -48,7 +48,7 @@ export const TEST_PACKAGES = [
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],
   // For the small virtual machine.
-  ...['binutils', 'cpio', 'dosfstools', 'kmod', 'mtools'],
+  ...['binutils', 'cpio', 'dosfstools', 'fdisk', 'kmod', 'mtools'],
 ];
 
 export const isRoot = () => process.getuid?.() === 0;

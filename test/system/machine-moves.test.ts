@@ -72,6 +72,14 @@ const machines = (): string[] =>
     expect(members.inGuest('cat', '/run/mark')).toBe('memory');
   });
 
+  test('or it stays with its memory saved, and continues when the member is restored', async () => {
+    members.member(0).ok(['cluster', 'evacuate', 'm2', '--force', '--quiet', '--action', 'stateful-stop']);
+    expect(members.location()).toBe('STOPPED,m2');
+    members.member(0).ok(['cluster', 'restore', 'm2', '--force', '--quiet']);
+    await members.answers();
+    expect(members.inGuest('cat', '/run/mark')).toBe('memory');
+  });
+
   test.each(STEPS.flatMap((step) => (['target', 'source'] as const).map((end) => ({ ...step, end }))))(
     'the $end is killed when $what',
     async ({ what, end }) => {

@@ -39,6 +39,7 @@ export const WARNING_TYPES = {
   // Not of Incus, and far from its numbers.
   forwardingBlocked: high(1000, 'Another firewall drops traffic of instances'),
   uplinkDown: high(1001, 'The interface of a network has no connection'),
+  softwareEmulation: low(1010, 'Virtual machine runs without KVM'),
 } as const satisfies Record<string, WarningType>;
 
 export type WarningKind = keyof typeof WARNING_TYPES;

@@ -88,10 +88,17 @@ describe('the evacuation of a member', () => {
     expect(lines(plan({ instances, mode: 'force-stop' }).plans)).toEqual(['a, stop 0', 'b, stop 0']);
   });
 
+  test('keeps the memory of a machine that asks for it', () => {
+    const { plans } = plan({ instances: [instance('machine', { policy: 'stateful-stop', canMoveLive: true })] });
+    expect(plans.map(({ steps }) => steps)).toEqual([[{ kind: 'stateful-stop' }]]);
+  });
+
   test('names what cannot be done, only where it would have to be', () => {
     const instances = [instance('runs', { policy: 'stateful-stop' }), instance('idle', { policy: 'stateful-stop', ...stopped })];
     const { unsupported, plans } = plan({ instances });
-    expect(unsupported.map(({ instance: { name }, what }) => `${name}: ${what}`)).toEqual(['runs: stateful stop']);
+    expect(unsupported.map(({ instance: { name }, what }) => `${name}: ${what}`)).toEqual([
+      'runs: stateful stop of containers, and of virtual machines without migration.stateful',
+    ]);
     expect(lines(plans)).toEqual(['idle']);
     expect(plan({ instances, mode: 'live-migrate' }).unsupported).toHaveLength(1);
   });

@@ -7,6 +7,8 @@ export type EvacuationMode = 'auto' | 'migrate' | 'live-migrate' | 'stop' | 'sta
 export type EvacuationStep =
   /** @param graceMs Time for a clean shutdown before the kill, in milliseconds; 0 kills at once. */
   | { readonly kind: 'stop'; readonly graceMs: number }
+  /** Keeps its memory for the next start. */
+  | { readonly kind: 'stateful-stop' }
   /** @param isLive It runs, and runs on. Default: it is stopped. */
   | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean }
   | { readonly kind: 'start' };
@@ -22,7 +24,7 @@ export interface MovableInstance {
   /** What of it cannot go to another member. Undefined: everything can. */
   readonly bound: string | undefined;
   readonly isRunning: boolean;
-  /** It runs, and can move without being stopped. */
+  /** It runs, and its memory can be saved or sent to another member. */
   readonly canMoveLive: boolean;
   /** It runs, or ran until its member or an evacuation ended it. */
   readonly ranBefore: boolean;
@@ -70,7 +72,8 @@ export function planEvacuation({ instances, candidates, mode, member, isResumed 
     const wanted = mode === 'auto' ? ownMode(instance) : { mode, reason: 'asked for' };
     if (instance.isRunning && wanted.mode === 'live-migrate' && !instance.canMoveLive)
       unsupported.push({ instance, what: 'live migration of containers, and of virtual machines without migration.stateful' });
-    else if (instance.isRunning && wanted.mode === 'stateful-stop') unsupported.push({ instance, what: 'stateful stop' });
+    else if (instance.isRunning && wanted.mode === 'stateful-stop' && !instance.canMoveLive)
+      unsupported.push({ instance, what: 'stateful stop of containers, and of virtual machines without migration.stateful' });
     else plans.push(planOne(instance, wanted, counts, isResumed));
   }
   return { plans, unsupported };
@@ -89,6 +92,7 @@ interface Wanted {
 }
 
 function planOne(instance: MovableInstance, { mode, reason }: Wanted, counts: Spread, isResumed: boolean): InstancePlan {
+  if (mode === 'stateful-stop' && instance.isRunning) return { instance, steps: [{ kind: 'stateful-stop' }], reason };
   const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: mode === 'force-stop' ? 0 : instance.graceMs }] : [];
   if (mode !== 'migrate' && mode !== 'live-migrate') return { instance, steps: stop, reason };
   const placement = counts.take(instance.wish);

@@ -15,7 +15,7 @@ interface Probed extends Omit<DriverFactsRead, 'storageDrivers' | 'usedStorageDr
   readonly obstacles: ReadonlyMap<string, string>;
 }
 
-/** What the drivers and the kernel can do. Asked once: neither changes while the daemon runs. */
+/** What the drivers and the kernel can do. Asked once, and again when an instance needs what was missing. */
 @Injectable()
 export class DriverFactsService implements DriverFacts {
   private probed: Promise<Probed> | undefined;
@@ -39,6 +39,9 @@ export class DriverFactsService implements DriverFacts {
 
   /** @throws Fault `invalid` when instances of a type cannot run on this member */
   async requireType(type: string): Promise<void> {
+    if ((await this.obstacle(type)) === undefined) return;
+    // It may have been installed since.
+    this.probed = undefined;
     const obstacle = await this.obstacle(type);
     if (obstacle !== undefined) throw invalid(`Instance type ${quote(type)} is not supported on this server: ${obstacle}`);
   }

@@ -19,6 +19,6 @@ export function stepOf({ kind, grace_ms: graceMs, to }: AskedStep): EvacuationSt
   if (kind === 'stop') return { kind, graceMs };
   if (kind === 'move') return { kind, to };
   if (kind === LIVE_MOVE) return { kind: 'move', to, isLive: true };
-  if (kind === 'start') return { kind };
+  if (kind === 'start' || kind === 'stateful-stop') return { kind };
   throw invalid(`Unknown step ${JSON.stringify(kind)}`);
 }

@@ -12,7 +12,12 @@ import { StoreOf } from '../store.port.js';
 import { stepOf } from './asked-step.js';
 import { InstanceSteps } from './instance-steps.service.js';
 
-const DESCRIPTIONS = { stop: 'Stopping instance', move: 'Migrating instance', start: 'Starting instance' } as const;
+const DESCRIPTIONS = {
+  stop: 'Stopping instance',
+  'stateful-stop': 'Stopping instance',
+  move: 'Migrating instance',
+  start: 'Starting instance',
+} as const;
 
 /** Other members have steps of their plans carried out here. */
 @Controller()

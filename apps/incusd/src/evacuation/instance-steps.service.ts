@@ -12,8 +12,6 @@ import { InstancePowerService } from '../instances/instance-power.service.js';
 import { InstanceRuntime } from '../instances/instance-runtime.js';
 import { StoreOf } from '../store.port.js';
 
-const START = { action: 'start', timeout: -1, force: false, stateful: false };
-
 /** What the evacuation of a member does to single instances, on the member that has them. Every step may be repeated. */
 @Injectable()
 export class InstanceSteps {
@@ -35,10 +33,12 @@ export class InstanceSteps {
     switch (step.kind) {
       case 'stop':
         return this.power.stopToMove(caller, instance, step.graceMs);
+      case 'stateful-stop':
+        return this.power.saveToEvacuate(caller, instance, signal);
       case 'move':
         return this.move(caller, instance, step, signal);
       case 'start':
-        if (!this.runtime.isRunning(id)) await this.power.apply(caller, instance, START, signal);
+        if (!this.runtime.isRunning(id)) await this.power.startAgain(caller, instance, signal);
         return;
       default:
         return unreachable(step, 'step');

@@ -133,11 +133,11 @@ export class PlanRunner {
 function progressOf({ name, project }: MovableInstance, step: EvacuationStep, location: string): string {
   const what = `${JSON.stringify(name)} in project ${JSON.stringify(project)}`;
   if (step.kind === 'move') return `Migrating ${what} from ${JSON.stringify(location)} to ${JSON.stringify(step.to)}`;
-  return `${step.kind === 'stop' ? 'Stopping' : 'Starting'} ${what}`;
+  return `${step.kind === 'start' ? 'Starting' : 'Stopping'} ${what}`;
 }
 
 function resultOf(steps: readonly EvacuationStep[]): InstanceResult['result'] {
   if (steps.some((step) => step.kind === 'move')) return 'moved';
   const last = steps.at(-1);
-  return last === undefined ? 'left' : last.kind === 'stop' ? 'stopped' : 'started';
+  return last === undefined ? 'left' : last.kind === 'start' ? 'started' : 'stopped';
 }

@@ -58,10 +58,10 @@ const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful
 /** Values of those keys that change nothing. */
 const HARMLESS = new Set(['', 'false', '0', 'no', 'off', 'auto']);
 
-/** Values that ask for what is not built, of keys that work otherwise. */
-const UNSUPPORTED_VALUES: Readonly<Record<string, readonly string[]>> = { 'cluster.evacuate': ['stateful-stop'] };
-/** They work for virtual machines. */
-const UNSUPPORTED_VALUES_OF_CONTAINERS: typeof UNSUPPORTED_VALUES = { 'cluster.evacuate': ['live-migrate'] };
+/** Values that work for virtual machines only, of keys that containers have as well. */
+const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
+  'cluster.evacuate': ['live-migrate', 'stateful-stop'],
+};
 
 interface Parts {
   readonly config: ConfigMap;
@@ -231,8 +231,7 @@ function refuseUnsupported(config: ConfigMap, type?: InstanceType): void {
   for (const [key, value] of Object.entries(config)) {
     if (!HARMLESS.has(value) && unsupported.some((pattern) => pattern.test(key)))
       throw notImplemented(`configuration key "${key}"${needs(key)}`);
-    const isUnsupported = UNSUPPORTED_VALUES[key]?.includes(value) === true;
-    if (isUnsupported || (type === 'container' && UNSUPPORTED_VALUES_OF_CONTAINERS[key]?.includes(value) === true))
+    if (type === 'container' && UNSUPPORTED_VALUES_OF_CONTAINERS[key]?.includes(value) === true)
       throw notImplemented(`configuration key "${key}" with value "${value}"`);
   }
 }

@@ -16,6 +16,7 @@ import { NicAttachments } from '../networks/nic-attachments.port.js';
 import { RefusedWork } from '../operations/operation.js';
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
+import { WarningsService } from '../warnings/warnings.service.js';
 import { requireDescribable } from './backups/backup-description.js';
 import { EphemeralRemover } from './ephemeral-remover.port.js';
 import { IdMaps, isIsolated } from './id-maps.js';
@@ -43,6 +44,9 @@ const HOST_SHUTDOWN_TIMEOUT_S = '30';
 /** Time for a clean shutdown when the member ends, in milliseconds; 0: none. */
 export const hostShutdownMs = (instance: Pick<InstanceRecord, 'expandedConfig'>): number =>
   Number(instance.expandedConfig['boot.host_shutdown_timeout'] ?? HOST_SHUTDOWN_TIMEOUT_S) * 1000;
+
+const EMULATED =
+  'QEMU emulates the processor, which is many times slower. Switch on VT-x or AMD-V in the firmware, or nested virtualization';
 
 /** Why an instance ended, as far as we had a part in it; decides which event tells of it. */
 type StopCause = 'stop' | 'shutdown';
@@ -77,6 +81,7 @@ export class InstancePowerService {
     @EphemeralRemover private readonly ephemeral: EphemeralRemover,
     @StartupSnapshots private readonly snapshots: StartupSnapshots,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}
 
@@ -198,6 +203,9 @@ export class InstancePowerService {
     });
     this.runtime.started(instance.id, handle, Date.now(), spec);
     await this.recordStart(caller, instance, action);
+    const warning = { kind: 'softwareEmulation', entity: { type: 'instance', id: instance.id } } as const;
+    if (handle.isEmulated === true) this.warnings.report({ ...warning, message: EMULATED });
+    else if (handle.isEmulated === false) this.warnings.resolve(warning);
   }
 
   private async recordStart(caller: Caller | undefined, instance: InstanceRecord, action: string): Promise<void> {
@@ -265,12 +273,17 @@ export class InstancePowerService {
 
   private async stopStateful(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     if (!this.runtime.isRunning(instance.id)) throw new RefusedWork('The instance is already stopped');
+    await this.save(instance, signal);
+    await this.recordStop(caller, instance, 'stop');
+  }
+
+  /** As {@link end}, and keeps the memory. On failure the instance runs on. */
+  private async save(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     this.causes.set(instance.id, 'stop');
     try {
       const ended = this.runtime.untilStopped(instance.id, undefined);
       await this.memory.stop(instance, this.runtime.applied(instance.id) ?? this.specs.known(instance), signal);
       await ended;
-      await this.recordStop(caller, instance, 'stop');
     } finally {
       this.causes.delete(instance.id);
     }
@@ -322,12 +335,16 @@ export class InstancePowerService {
    * that runs, so that the next start of the daemon starts it.
    */
   async stopForHost(instance: InstanceRecord): Promise<void> {
-    const isForced = instance.expandedConfig['boot.host_shutdown_action'] === 'force-stop';
-    const graceMs = isForced ? 0 : hostShutdownMs(instance);
+    const action = instance.expandedConfig['boot.host_shutdown_action'];
+    const graceMs = action === 'force-stop' ? 0 : hostShutdownMs(instance);
     const record = (ended: InstanceRecord): Promise<void> => this.recordStop(undefined, ended, 'shutdown', 'RUNNING');
     await this.inTurnWithin(instance, { activity: 'stop', graceMs, record }, async () => {
       if (!this.runtime.isRunning(instance.id)) return;
-      await this.endWithin(instance, graceMs);
+      if (action === 'stateful-stop' && !this.runtime.isFailing(instance.id))
+        await this.save(instance, AbortSignal.timeout(STOP_TIMEOUT_MS)).catch((error: unknown) =>
+          this.log.warn({ err: error, instance: instance.name }, 'could not save the memory of an instance; shutting it down'),
+        );
+      if (this.runtime.isRunning(instance.id)) await this.endWithin(instance, graceMs);
       await record(instance);
     });
   }
@@ -346,6 +363,22 @@ export class InstancePowerService {
       await this.endWithin(instance, graceMs);
       await record(instance);
     });
+  }
+
+  /** As {@link stopToMove}, and keeps the memory. On failure the instance runs on. */
+  async saveToEvacuate(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal): Promise<void> {
+    await this.runtime.exclusive(given.id, 'stop', async () => {
+      const instance = await this.current(given);
+      if (!this.runtime.isRunning(instance.id)) return;
+      await this.save(instance, signal);
+      await this.recordStop(caller, { ...instance, ephemeral: false }, 'stop', 'RUNNING');
+    });
+  }
+
+  /** With its host, or after an evacuation. An instance with saved memory continues from there. */
+  startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    const stateful = instance.stateful && isTrue(instance.expandedConfig['migration.stateful']);
+    return this.apply(caller, instance, { action: 'start', timeout: -1, force: false, stateful }, signal);
   }
 
   /**

@@ -128,7 +128,7 @@ export class InstanceRecovery {
 
   private async startWithHost(instance: InstanceRecord, stopping: AbortSignal): Promise<void> {
     try {
-      await this.power.apply(undefined, instance, { action: 'start', timeout: -1, force: false, stateful: false }, stopping);
+      await this.power.startAgain(undefined, instance, stopping);
       this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id: instance.id } });
     } catch (error) {
       this.log.error({ err: error, instance: instance.name, project: instance.project }, 'could not start instances automatically');

@@ -6,6 +6,7 @@ import type { InstanceSpec, StateKeeping } from '@incus/drivers/instance/driver.
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+import { InstanceRecovery } from './instance-recovery.js';
 import { InstanceRuntime } from './instance-runtime.js';
 import { SavedMemory } from './saved-memory.js';
 
@@ -107,4 +108,18 @@ test('what a daemon left half-written is removed, and the machine that stood sti
   expect(await setState('v1', 'stop', true)).toBe('');
   await memory.removeLeftover(record());
   expect(existsSync(file)).toBe(true);
+});
+
+test('a machine keeps its memory over a shutdown of the host, or is shut down where it cannot', async () => {
+  const recovery = slice.get(InstanceRecovery);
+  expect(await setState('v1', 'start', false)).toBe('');
+  for (const stateful of [true, false]) {
+    const config = { 'boot.host_shutdown_action': 'stateful-stop', 'migration.stateful': String(stateful) };
+    await slice.ok('PATCH', '/1.0/instances/v1', { config });
+    await recovery.stopAll();
+    expect(await v1()).toMatchObject({ status: 'Stopped', stateful });
+    await recovery.autostart(new AbortController().signal);
+    expect(await v1()).toMatchObject({ status: 'Running' });
+    expect(restored.splice(0)).toEqual(stateful ? ['memory'] : []);
+  }
 });

@@ -189,8 +189,8 @@ export interface InstanceHandle {
   readonly pid: number;
   /** It was found again, and does not answer: it can only be killed until it does. */
   readonly isUnresponsive?: true;
-  /** It was started on a host that cannot virtualize. */
-  readonly isEmulated?: true;
+  /** Of a virtual machine that has just started: the host cannot virtualize. */
+  readonly isEmulated?: boolean;
 }
 
 /** `fenced`: its member had lost the cluster, and another one may run it by now. */

@@ -10,6 +10,7 @@ import type { BackedUpSnapshot } from '@incus/drivers/image/backup-index.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup-unpack.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { staysStateful } from '../arriving-memory.js';
 import { devicesOfType, missingVolatile, rootDisk } from '../instance-spec.js';
 import { adoptedConfig } from '../own-identity.js';
 
@@ -22,7 +23,7 @@ interface ProfileContent {
 export interface Chosen {
   readonly name: string;
   readonly pool: string;
-  readonly project: { readonly id: number; readonly name: string };
+  readonly project: { readonly id: number; readonly name: string; readonly config: ConfigMap };
   readonly profileProject: string;
   readonly memberId: number;
   /** Contents of the instance's profiles, in their order. */
@@ -80,7 +81,7 @@ export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
       name: snapshot.name,
       createdAt: snapshot.createdAt ?? chosen.createdAt,
       expiresAt: snapshot.expiresAt,
-      stateful: false,
+      stateful: staysStateful(snapshot, { type, projectConfig: chosen.project.config }),
       description: snapshot.description,
       config: restoredConfig(type, adoptedConfig(snapshot.config, complete), volatile),
       devices: withRootDisk(snapshot, chosen),
@@ -104,7 +105,6 @@ function snapshotsOf(backup: DescribedBackup): BackedUpSnapshot[] {
     if (problem !== undefined) throw invalid(problem);
     const snapshot = described.get(name);
     if (snapshot === undefined) throw invalid(`Backup doesn't describe its snapshot ${quote(name)}`);
-    if (snapshot.stateful) throw notImplemented('stateful snapshots (CRIU)');
     return snapshot;
   });
 }

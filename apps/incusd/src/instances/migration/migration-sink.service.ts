@@ -5,7 +5,7 @@ import type { InstancesPost } from '@incus/api/instance.js';
 import { instanceNameError, requireName } from '@incus/api/names.js';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, findInstance, getInstance, insertInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -113,7 +113,7 @@ export class MigrationSinkService {
     const { volume, instance } = plan;
     if (await this.transfers.exists(volume)) throw new Fault('internal', 'Volume already exists on storage but not in database');
     const offer = await peer.receiveHeader();
-    const snapshots = arrivingSnapshots(offer, volume.pool);
+    const snapshots = this.snapshotsIn(offer, volume);
     await this.judge(instance.project.name, instance, snapshots);
     const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: false });
     const names = snapshots.map((snapshot) => snapshot.name);
@@ -170,7 +170,7 @@ export class MigrationSinkService {
     const instance = this.refreshing.target(id);
     const volume = this.specs.volumeOf(instance);
     const offer = await peer.receiveHeader();
-    const offered = arrivingSnapshots(offer, volume.pool);
+    const offered = this.snapshotsIn(offer, volume);
     await this.judge(instance.project, instance, offered);
     const excludeOlder = post.source.refresh_exclude_older === true;
     const missing = post.source.instance_only === true ? [] : await this.refreshing.clear(caller, instance, offered, excludeOlder);
@@ -186,6 +186,10 @@ export class MigrationSinkService {
         this.idMaps.rootUid(instance.type, instance.expandedConfig),
       );
     await this.refreshing.replace(caller, instance, arriving, receive);
+  }
+
+  private snapshotsIn(offer: MigrationHeader, { pool, type, project }: InstanceVolume): Agreement['snapshots'] {
+    return arrivingSnapshots(offer, pool, { type, projectConfig: this.store.readNow((view) => getProject(view, project).config) });
   }
 
   /** What snapshots are is as little trusted as what the instance is: one day they are brought back. */

@@ -146,7 +146,10 @@ describe('a migration that is none', () => {
 
 test('the size of a disk, which comes with the configuration of a snapshot, is none of it', () => {
   const config = { 'limits.memory': '1GiB', size: '10737418240' };
-  const [arrived] = arrivingSnapshots({ ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { config })] }, 'pool');
+  const [arrived] = arrivingSnapshots({ ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { config })] }, 'pool', {
+    type: 'virtual-machine',
+    projectConfig: {},
+  });
   expect(arrived?.config).toEqual({ 'limits.memory': '1GiB' });
 });
 
@@ -158,4 +161,12 @@ test('a target that cannot be dialled is refused at once', async () => {
   expect((await ask({ operation: 'file:///etc/passwd', secrets })).error).toContain('operation URL');
   expect((await ask({ operation: 'https://127.0.0.1:1/1.0/operations/x', secrets, certificate: 'none' })).error).toContain('PEM');
   expect((await ask({ mode: 'carry' })).error).toContain('Mode "carry" not implemented');
+});
+
+test('a snapshot of a machine keeps its memory, except in a restricted project', () => {
+  const offer = { ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { stateful: true })] };
+  const arrived = (restricted: string): unknown =>
+    arrivingSnapshots(offer, 'pool', { type: 'virtual-machine', projectConfig: { restricted } });
+  expect([arrived('false'), arrived('true')]).toMatchObject([[{ stateful: true }], [{ stateful: false }]]);
+  expect(() => arrivingSnapshots(offer, 'pool', { type: 'container', projectConfig: {} })).toThrow('CRIU');
 });

@@ -12,6 +12,7 @@ import type { View } from '@incus/db/store/store.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { offeredSnapshots } from '../../volumes/migration/negotiation.js';
+import { type Destination, staysStateful } from '../arriving-memory.js';
 import { isOfThePast } from '../backups/restore-plan.js';
 import type { ConfigChecks } from '../config-checks.js';
 import { requireDiskSources } from '../disk-sources.js';
@@ -109,15 +110,18 @@ function withRoot(devices: DevicesMap, expanded: DevicesMap, pools: readonly str
 }
 
 /** The snapshots that an offer speaks of, as rows without their instance. @throws Fault `invalid` */
-export const arrivingSnapshots = (offer: MigrationHeader, pool: string): Omit<NewInstanceSnapshot, 'instanceId'>[] =>
+export const arrivingSnapshots = (
+  offer: MigrationHeader,
+  pool: string,
+  destination: Destination,
+): Omit<NewInstanceSnapshot, 'instanceId'>[] =>
   offeredSnapshots(offer).map((snapshot) => {
-    if (snapshot.stateful) throw notImplemented('stateful snapshots (CRIU)');
     const { [DISK_SIZE_KEY]: _diskBytes, ...config } = snapshot.config;
     return {
       name: snapshot.name,
       createdAt: timeOf(snapshot.createdAtS) ?? new Date().toISOString(),
       expiresAt: timeOf(snapshot.expiresAtS),
-      stateful: false,
+      stateful: staysStateful(snapshot, destination),
       description: '',
       config,
       devices: devicesOf(snapshot, pool),

@@ -270,7 +270,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
       if (saved !== undefined && agent !== undefined) await this.plugAgent(machine, agent).catch(leaveForLater);
-      return { pid: process.pid, ...(host.accelerator === 'tcg' ? { isEmulated: true } : {}) };
+      return { pid: process.pid, isEmulated: host.accelerator === 'tcg' };
     } catch (error) {
       await this.machines.abandon(spec);
       await this.release(spec);
