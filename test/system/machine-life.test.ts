@@ -5,11 +5,11 @@
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, stockClient, TestDaemon } from '../fixtures/daemon.js';
-import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
-import { until } from '../fixtures/until.js';
+import { machineFiles, machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 const GiB = 1024 ** 3;
 /** For a guest to boot under software emulation. */
@@ -29,7 +29,7 @@ jest.setTimeout(300_000);
       .update(execFileSync('head', ['-c', '40M', path], { maxBuffer: 1 << 26 }))
       .digest('hex');
   const answers = (name: string): Promise<void> =>
-    until(() => daemon.incus(['exec', name, '--', 'true']).status === 0, BOOT_MS, `the agent in ${name} to answer`);
+    until(() => daemon.incus(['exec', name, '--', 'true']).status === 0, BOOT_MS, `the agent in ${name} to answer`, SLOW_POLL_MS);
 
   beforeAll(async () => {
     const { image, metadata, rootfs, agents } = machineFiles();
@@ -60,9 +60,31 @@ jest.setTimeout(300_000);
     daemon.ok(['delete', 'v2']);
   });
 
+  test.each([
+    ['its interfaces are made', 'taps.json'],
+    ['the socket of its agent is made', 'agent-vsock.pid'],
+    ['QEMU is about to start', 'qemu.conf'],
+    ['QEMU has started', 'init'],
+  ])('when the daemon is killed as %s, a machine runs or leaves nothing', async (step, file) => {
+    daemon.ok(['create', '--empty', '--vm', 'cut']);
+    const start = daemon.incusInBackground(['start', 'cut']);
+    await until(() => existsSync(join(daemon.dir, 'run/cut', file)), 30_000, step, 1);
+    await daemon.crash();
+    await start;
+    await daemon.launch();
+    const left = (): number[] => [machineProcesses(daemon.dir, 'cut').length, readdirSync('/sys/class/net/vmbr0/brif').length];
+    expect([list('s'), ...left()].join(' ')).toMatch(/^(RUNNING 1 1|STOPPED 0 0)$/);
+    if (list('s') === 'STOPPED') daemon.ok(['start', 'cut']);
+    daemon.ok(['delete', '--force', 'cut']);
+    expect(left()).toEqual([0, 0]);
+  });
+
   test('a machine launches, is listed with its address, and shows its console', async () => {
     daemon.ok(['launch', 'unified', 'v1', '--vm'], { client: stock });
     expect(list('nst', stock)).toBe('v1,RUNNING,VIRTUAL-MACHINE');
+    expect(daemon.ok(['warning', 'list']).includes('runs without KVM')).toBe(
+      readFileSync(join(daemon.dir, 'run/v1/qemu.conf'), 'utf8').includes('tcg'),
+    );
     await answers('v1');
     await until(() => list('4').startsWith('10.117.30.'), BOOT_MS, 'an address');
     expect(daemon.ok(['console', 'v1', '--show-log'], { client: stock })).toContain('guest ready');
@@ -81,7 +103,12 @@ jest.setTimeout(300_000);
       client: stock,
     });
     daemon.ok(['start', 'empty'], { client: stock });
-    await until(() => daemon.ok(['console', 'empty', '--show-log']).includes('guest ready'), BOOT_MS, 'the system on the disc to boot');
+    await until(
+      () => daemon.ok(['console', 'empty', '--show-log']).includes('guest ready'),
+      BOOT_MS,
+      'the system on the disc to boot',
+      SLOW_POLL_MS,
+    );
     daemon.ok(['delete', '--force', 'empty']);
     daemon.ok(['storage', 'volume', 'delete', 'default', 'media']);
     for (const path of [folder, iso]) rmSync(path, { recursive: true });

@@ -3,9 +3,9 @@
  * killed at whichever step. Method: two members and one small machine, moved to and fro.
  */
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { machinesAreUsable } from '../fixtures/machine.js';
+import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
 import { until } from '../fixtures/until.js';
 
@@ -18,18 +18,9 @@ const STEPS: readonly { readonly what: string; readonly shows: (to: string) => b
   { what: 'it runs there', shows: (to) => !existsSync(join(to, 'run/v1/moving')) },
 ];
 
-/** Ids of the processes of all machines here. */
-const machines = (): string[] =>
-  readdirSync('/proc').filter((id) => {
-    try {
-      return readFileSync(join('/proc', id, 'cmdline'), 'utf8').includes('\0guest=v1\0');
-    } catch {
-      return false;
-    }
-  });
-
 (machinesAreUsable() ? describe : describe.skip)('a machine moves between members while it runs', () => {
   let members: MachineMembers;
+  const machines = (): string[] => [0, 1].flatMap((index) => machineProcesses(members.member(index).dir, 'v1'));
 
   beforeAll(async () => {
     members = await MachineMembers.start(['-c', 'limits.memory=256MiB']);
@@ -78,6 +69,18 @@ const machines = (): string[] =>
     members.member(0).ok(['cluster', 'restore', 'm2', '--force', '--quiet']);
     await members.answers();
     expect(members.inGuest('cat', '/run/mark')).toBe('memory');
+  });
+
+  test.each(['stop v1 --stateful', 'snapshot create v1 --stateful'])('it runs on when its daemon is killed during: %s', async (command) => {
+    const [member, state, processes] = [members.member(1), join(members.volume(1), 'state'), machines()];
+    const saving = member.incusInBackground(command.split(' '));
+    await until(() => existsSync(state), 60_000, 'the memory to be written', 1);
+    await member.crash();
+    expect(await saving).not.toBe(0);
+    await member.launch();
+    await members.answers();
+    expect([members.inGuest('cat', '/run/mark'), existsSync(state), machines()]).toEqual(['memory', false, processes]);
+    expect(member.ok(['snapshot', 'list', 'v1', '--format', 'csv'])).toBe('');
   });
 
   test.each(STEPS.flatMap((step) => (['target', 'source'] as const).map((end) => ({ ...step, end }))))(

@@ -1,6 +1,7 @@
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { ipBatch, ipShow } from '../host/ip.js';
+import { readNote, writeNote } from '../host/note-file.js';
 import { hostInterfaceType } from './host-interfaces.js';
 import type { ExternalInterface } from './bridge-settings.js';
 import type { IpLink } from './interface-state.js';
@@ -14,20 +15,12 @@ interface Attached {
 }
 
 async function readAttached(path: string): Promise<Attached[]> {
-  let text: string;
-  try {
-    text = await readFile(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw error;
-  }
-  const parsed: unknown = JSON.parse(text);
-  return Array.isArray(parsed) ? (parsed as Attached[]) : [];
+  return (await readNote<Attached[]>(path)) ?? [];
 }
 
 async function writeAttached(path: string, attached: readonly Attached[]): Promise<void> {
   if (attached.length === 0) return rm(path, { force: true });
-  await writeFile(path, `${JSON.stringify(attached)}\n`, { mode: 0o600 });
+  await writeNote(path, attached);
 }
 
 /** Undefined: there is no such interface. */

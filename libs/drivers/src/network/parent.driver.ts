@@ -1,10 +1,11 @@
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, notImplemented } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/go-text.js';
 import { networkNameError, requireName } from '@incus/api/names.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
 import { ipBatch } from '../host/ip.js';
+import { readNote, writeNote } from '../host/note-file.js';
 import type { NetworkDriver, NetworkSpec, NicReservation, ReservedAddresses } from './driver.js';
 import { hostInterfaceType, vlanInterfaceName } from './host-interfaces.js';
 import { interfaceState } from './interface-state.js';
@@ -138,15 +139,11 @@ export class ParentDriver implements NetworkDriver {
 
   private async note(network: string, changed: Changed): Promise<void> {
     await mkdir(join(this.networksDir, network), { recursive: true, mode: 0o711 });
-    await writeFile(this.file(network), JSON.stringify(changed), { mode: 0o600 });
+    await writeNote(this.file(network), changed);
   }
 
-  private async changed(network: string): Promise<Changed | undefined> {
-    const text = await readFile(this.file(network), 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return undefined;
-      throw error;
-    });
-    return text === undefined ? undefined : (JSON.parse(text) as Changed);
+  private changed(network: string): Promise<Changed | undefined> {
+    return readNote(this.file(network));
   }
 }
 

@@ -1,8 +1,9 @@
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { addLinks } from '../../host/added-links.js';
 import { ipBatch } from '../../host/ip.js';
+import { readNote, writeNote } from '../../host/note-file.js';
 import { run } from '../../host/process.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
@@ -119,7 +120,7 @@ export class NicHostSide {
     const traces = (await Promise.all(nics.map(described))).filter(isTrace);
     if (traces.length === 0) return rm(this.file, { force: true });
     await mkdir(join(this.file, '..'), { recursive: true, mode: 0o700 });
-    await writeFile(this.file, JSON.stringify(traces), { mode: 0o600 });
+    await writeNote(this.file, traces);
   }
 
   async change(before: NicSpec | undefined, after: NicSpec | undefined): Promise<void> {
@@ -148,11 +149,7 @@ export class NicHostSide {
   }
 
   private async traces(): Promise<Trace[]> {
-    const text = await readFile(this.file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return '[]';
-      throw error;
-    });
-    return JSON.parse(text) as Trace[];
+    return (await readNote<Trace[]>(this.file)) ?? [];
   }
 
   private async forget(traces: readonly Trace[]): Promise<void> {

@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../host/detached.js';
 import type { InstanceSpec, StopTarget } from '../driver.js';
 import { readRunRecord } from '../run-record.js';
-import { endMachine, endProcess } from './machine-end.js';
+import { endMachine, endProcess, endUnrecorded } from './machine-end.js';
 import { filesOf, type QemuPaths } from './machine-start.js';
 import { doesNotRespond } from './qmp-client.js';
 import { RunningMachine } from './running-machine.js';
@@ -59,7 +59,10 @@ export class KnownMachines {
     const known = this.machines.get(ref.key);
     if (known !== undefined) return known;
     const process = await this.processOf(ref);
-    if (process === undefined) return undefined;
+    if (process === undefined) {
+      await endUnrecorded(filesOf(this.paths, ref.key).folder);
+      return undefined;
+    }
     try {
       return await this.adopt(ref, process, this.foundWaitMs);
     } catch {

@@ -1,6 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { isRunning, type ProcessIdentity, signalProcess } from '../../host/detached.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess } from '../../host/detached.js';
+import { credentialsOfPeer } from '../../host/peer-credentials.js';
+import { connectToSocket } from '../../host/unix-connection.js';
+import { SOCKETS } from './qemu-config.js';
 import type { RunningMachine } from './running-machine.js';
 
 /** Time for QEMU to end after SIGKILL, in milliseconds: it may have much memory to give back. */
@@ -17,4 +20,14 @@ export async function endProcess(process: ProcessIdentity): Promise<void> {
   signalProcess(process, 'SIGKILL');
   for (const deadline = Date.now() + WAIT_MS; isRunning(process); await pause(LOOK_MS))
     if (Date.now() > deadline) throw new Fault('internal', 'The instance did not end in time');
+}
+
+/** A daemon that died right after it started QEMU has not recorded it. Its guest has never run, but it locks the disks. */
+export async function endUnrecorded(folder: string): Promise<void> {
+  // Usually nothing listens there.
+  const socket = await connectToSocket(folder, SOCKETS.monitor).catch(() => undefined);
+  if (socket === undefined) return;
+  const process = inspectProcess(credentialsOfPeer(socket)?.pid ?? 0);
+  socket.destroy();
+  if (process !== undefined) await endProcess(process);
 }

@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/detached.js';
+import { readNote, writeNote } from '../../host/note-file.js';
 
 const READY_WAIT_MS = 10_000;
 const LOOK_MS = 5;
@@ -89,15 +90,11 @@ export class MachineHelpers {
   }
 
   private async noted(): Promise<readonly NotedHelper[]> {
-    const text = await readFile(this.file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return '[]';
-      throw error;
-    });
-    return JSON.parse(text) as NotedHelper[];
+    return (await readNote<NotedHelper[]>(this.file)) ?? [];
   }
 
   private async note(helpers: readonly NotedHelper[]): Promise<void> {
     if (helpers.length === 0) await rm(this.file, { force: true });
-    else await writeFile(this.file, JSON.stringify(helpers), { mode: 0o600 });
+    else await writeNote(this.file, helpers);
   }
 }

@@ -1,8 +1,8 @@
-import { readFile, writeFile } from 'node:fs/promises';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
 import { ipBatch } from '../../host/ip.js';
+import { readNote, writeNote } from '../../host/note-file.js';
 import { nicChanges } from '../device-changes.js';
 import type { NicSpec } from '../driver.js';
 import { movingLines } from '../nics/host-interface.js';
@@ -78,11 +78,7 @@ export class MachineNics {
 
   /** Safe to repeat, and where there was nothing. */
   async clear(): Promise<void> {
-    const text = await readFile(this.file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return '[]';
-      throw error;
-    });
-    await removeTaps(JSON.parse(text) as string[]);
+    await removeTaps((await readNote<string[]>(this.file)) ?? []);
     await this.limits.end();
     await this.hostSide.clear();
   }
@@ -113,7 +109,10 @@ export class MachineNics {
   }
 
   private async note(nics: readonly NicSpec[]): Promise<void> {
-    await writeFile(this.file, JSON.stringify(nics.map((nic) => this.nameOf(nic))), { mode: 0o600 });
+    await writeNote(
+      this.file,
+      nics.map((nic) => this.nameOf(nic)),
+    );
   }
 
   /** Host sides of macvlan interfaces have no name in the configuration. */

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { chown, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { chown, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ResourcesGpuCard } from '@incus/api/resources.js';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { findGpuCards, longAddress } from '../../host/devices/gpu-cards.js';
 import { type PciFunction, PciFunctions, type PciKernel } from '../../host/devices/pci-functions.js';
+import { readNote, writeNote } from '../../host/note-file.js';
 import { NOBODY } from '../../host/process.js';
 import { PCI_DEVICES } from '../../host/resources/pci.js';
 import { pciAddress, SysTree } from '../../host/resources/sys-tree.js';
@@ -165,7 +166,7 @@ export class PassedFunctions {
   private async note(taken: readonly Taken[]): Promise<void> {
     const file = join(this.runDir, this.key, FILE);
     if (taken.length === 0) await rm(file, { force: true });
-    else await writeFile(file, JSON.stringify(taken), { mode: 0o600 });
+    else await writeNote(file, taken);
   }
 }
 
@@ -174,11 +175,7 @@ function ignoreMissing(error: NodeJS.ErrnoException): void {
 }
 
 async function takenBy(file: string): Promise<Taken[]> {
-  const text = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return '[]';
-    throw error;
-  });
-  return JSON.parse(text) as Taken[];
+  return (await readNote<Taken[]>(file)) ?? [];
 }
 
 const noCard = (): Error => invalid('No graphics card of the host matches: see "incus info --resources"');
