@@ -1,146 +1,90 @@
-/**
- * How long a virtual machine stands still when it moves while it runs: from the moment that the source's QEMU stops the guest until the
- * target's lets it run, by QEMU's own clock. Beside it two bare QEMUs on the same host, with as much memory and the same devices, but
- * without disks.
- */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
-import { cpus, loadavg, tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import { MachineMembers } from '../fixtures/machine-members.js';
-import { machineFiles } from '../fixtures/machine.js';
-import { until } from '../fixtures/until.js';
+/** Virtual machines, each figure beside what it would be without the daemon. `--only start,launch` runs some sections and writes nothing. */
+import { cpus, loadavg } from 'node:os';
+import { parseArgs } from 'node:util';
+import { atOnce } from '@incus/base/at-once.js';
+import { pausesOfOurs, pausesOfQemu } from './machine-pauses.js';
+import { MachineBench, timed } from './machine-starts.js';
 import { writeResult } from './results.js';
+import { Side } from './storage-side.js';
 
-const ROUNDS = 5;
-const MEMORY_MIB = 512;
-/** For a guest to be at rest after it has booted. */
-const REST_MS = 20_000;
+const LISTED = 1000;
+const BOOTED = 8;
 
-interface Message {
-  readonly event?: string;
-  readonly timestamp?: { readonly seconds: number; readonly microseconds: number };
+const { values } = parseArgs({ options: { only: { type: 'string' }, 'no-write': { type: 'boolean' } } });
+const isWanted = (section: string): boolean => values.only?.split(',').includes(section) ?? true;
+const load = loadavg()[0] ?? 0;
+const rows: string[] = [];
+
+type Columns = readonly [readonly number[], readonly number[]];
+const columns = (pairs: readonly (readonly [number, number])[]): Columns => [pairs.map(([one]) => one), pairs.map(([, other]) => other)];
+const median = (times: readonly number[]): number => times.toSorted((a, b) => a - b)[Math.floor(times.length / 2)] ?? 0;
+const shown = (times: readonly number[]): string =>
+  `${median(times).toFixed(0)} ms (${Math.min(...times).toFixed(0)} to ${Math.max(...times).toFixed(0)})`;
+
+function note(...cells: readonly string[]): void {
+  rows.push(`| ${cells.join(' | ')} |`);
+  console.log(rows.at(-1));
 }
 
-/** A monitor of QEMU, for as long as its process lives. */
-class Monitor {
-  private readonly events: Message[] = [];
-  private received = '';
-
-  private constructor(private readonly socket: Socket) {
-    socket.on('error', () => socket.destroy());
-    socket.setEncoding('utf8').on('data', (text: string) => {
-      const lines = (this.received + text).split('\n');
-      this.received = lines.pop() ?? '';
-      for (const line of lines) this.events.push(JSON.parse(line) as Message);
-    });
-    this.run('qmp_capabilities');
-  }
-
-  static async open(path: string): Promise<Monitor> {
-    await until(() => existsSync(path), 60_000, `QEMU to make ${path}`);
-    return new Monitor(connect(path));
-  }
-
-  run(execute: string, given: object = {}): void {
-    this.socket.write(`${JSON.stringify({ execute, arguments: given })}\n`);
-  }
-
-  /** @returns When it last happened, in milliseconds. */
-  async timeOf(event: string): Promise<number> {
-    const found = (): Message | undefined => this.events.findLast((message) => message.event === event);
-    await until(() => found() !== undefined, 60_000, event);
-    const { seconds = 0, microseconds = 0 } = found()?.timestamp ?? {};
-    return seconds * 1000 + microseconds / 1000;
-  }
-
-  close(): void {
-    this.socket.destroy();
-  }
+function compare(what: string, [ours, others]: Columns, other: string, target: string): void {
+  note(what, shown(ours), `${other}: ${shown(others)}`, `${(median(ours) / median(others)).toFixed(2)}x`, target);
 }
 
-/** What every machine of ours has: loading the state of its devices is a good part of the time that QEMU needs. */
-const PORTS = Array.from(
-  { length: 13 },
-  (_, index) => `pcie-root-port,id=port${index},chassis=${index},addr=${1 + (index >> 3)}.${index % 8}`,
-);
-const DEVICES = [
-  ...PORTS.map((port, index) => (index % 8 === 0 ? `${port},multifunction=on` : port)),
-  'virtio-balloon-pci,bus=port0,addr=0.0,multifunction=on',
-  ...['virtio-rng-pci', 'virtio-keyboard-pci', 'virtio-tablet-pci', 'virtio-serial-pci', 'qemu-xhci'].map(
-    (driver, index) => `${driver},bus=port0,addr=0.${index + 1}`,
-  ),
-  ...['virtio-scsi-pci', 'virtio-net-pci', 'virtio-vga'].map((driver, index) => `${driver},bus=port${index + 1}`),
-];
+async function repeat(rounds: number, work: () => Promise<[number, number]>): Promise<Columns> {
+  const pairs: [number, number][] = [];
+  while (pairs.length < rounds) pairs.push(await work());
+  return columns(pairs);
+}
 
-const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
-
-async function pausesOfOurs(): Promise<number[]> {
-  const members = await MachineMembers.start(['-c', `limits.memory=${MEMORY_MIB}MiB`]);
-  const pauses: number[] = [];
+async function lists(): Promise<Columns> {
+  const fake = await Side.start('ours', ['--fake']);
   try {
-    await pause(REST_MS);
-    for (let round = 0; round < ROUNDS; round++) {
-      const [from, to] = round % 2 === 0 ? [0, 1] : [1, 0];
-      const socketOf = (index: number): string => join(members.member(index).dir, 'run/v1/qemu.files');
-      const source = await Monitor.open(socketOf(from));
-      const move = members.member(from).incusInBackground(['move', 'v1', '--target', `m${to + 1}`]);
-      const target = await Monitor.open(socketOf(to));
-      if ((await move) !== 0) throw new Error('the machine did not move');
-      pauses.push((await target.timeOf('RESUME')) - (await source.timeOf('STOP')));
-      for (const monitor of [source, target]) monitor.close();
-      await members.answers();
-      await pause(REST_MS / 4);
+    await fake.change('POST', '/1.0/storage-pools', { name: 'fake', driver: 'dir' });
+    const devices = { root: { type: 'disk', path: '/', pool: 'fake' } };
+    const names = Array.from({ length: LISTED }, (_, index) => `i${index}`);
+    for (const type of ['virtual-machine', 'container']) {
+      await fake.change('POST', '/1.0/projects', { name: type });
+      await atOnce(names, 8, async (name) => {
+        await fake.operation('POST', `/1.0/instances?project=${type}`, { name, type, source: { type: 'none' }, devices, start: true });
+      });
     }
+    const list = (project: string): Promise<number> => timed(() => fake.get(`/1.0/instances?recursion=2&project=${project}`));
+    return await repeat(15, async () => [await list('virtual-machine'), await list('container')]);
   } finally {
-    await members.dispose();
+    await fake.dispose();
   }
-  return pauses;
 }
 
-async function pausesOfQemu(): Promise<number[]> {
-  const { kernel, initrd, commandLine } = machineFiles();
-  const folder = mkdtempSync(join(tmpdir(), 'incus-ts-bench-'));
-  const started: ChildProcess[] = [];
-  const start = async (name: string, more: readonly string[]): Promise<Monitor> => {
-    const options = ['-machine', 'q35,accel=tcg', '-cpu', 'max', '-m', `${MEMORY_MIB}`, '-nodefaults', '-display', 'none'];
-    const devices = DEVICES.flatMap((device) => ['-device', device]);
-    const boot = ['-kernel', kernel, '-initrd', initrd, '-append', commandLine, '-qmp', `unix:${join(folder, name)},server=on,wait=off`];
-    started.push(spawn('qemu-system-x86_64', [...options, ...devices, ...boot, ...more], { stdio: 'ignore' }));
-    return Monitor.open(join(folder, name));
-  };
-  const pauses: number[] = [];
-  try {
-    let source = await start('0', []);
-    await pause(3 * REST_MS);
-    for (let round = 1; round <= ROUNDS; round++) {
-      const uri = `unix:${join(folder, `${round}.memory`)}`;
-      const target = await start(`${round}`, ['-incoming', uri]);
-      await until(() => existsSync(join(folder, `${round}.memory`)), 60_000, 'QEMU to listen');
-      source.run('migrate', { uri });
-      pauses.push((await target.timeOf('RESUME')) - (await source.timeOf('STOP')));
-      source.run('quit');
-      source = target;
-      await pause(REST_MS / 4);
-    }
-  } finally {
-    for (const one of started) one.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true });
+const bench = await MachineBench.start();
+try {
+  if (isWanted('start')) {
+    const [processes, answers] = await repeat(15, () => bench.start());
+    note('start: until the process of QEMU runs', shown(processes), '', '', '≤ 150 ms');
+    note('start: until the guest runs and the request is answered', shown(answers), '', '', '');
   }
-  return pauses;
+  if (isWanted('launch')) compare('launch, until the guest has booted', await repeat(5, () => bench.launch()), 'bare QEMU', '≤ 1.05x');
+  if (isWanted('exec')) compare('exec of `true`', columns(await bench.commands(15)), 'the agent alone', '≤ 50 ms more');
+  if (isWanted('memory'))
+    note(
+      `memory of the daemon for each of ${BOOTED} more machines`,
+      `${((await bench.memoryPerMachine(BOOTED)) / 1e6).toFixed(1)} MB`,
+      '',
+      '',
+      '≤ 2 MB',
+    );
+} finally {
+  await bench.dispose();
 }
+if (isWanted('list')) compare(`list of ${LISTED} running machines with their state, fake driver`, await lists(), 'containers', 'the same');
+if (isWanted('pause'))
+  compare('live migration: the guest is paused', [await pausesOfOurs(), await pausesOfQemu()], 'bare QEMU', '≤ 300 ms');
 
-const [ours, bare] = [await pausesOfOurs(), await pausesOfQemu()];
-const shown = (pauses: readonly number[]): string => `${median(pauses).toFixed(0)} ms (${pauses.map((one) => one.toFixed(0)).join(', ')})`;
 const text = `## Virtual machines
 
-Written by \`npm run bench:machines\`: an idle guest with ${MEMORY_MIB} MiB moves between two members on one machine, its disk with it, ${ROUNDS} times.
-Median, and each in brackets. Software emulation, ${cpus().length} cores with a load of ${loadavg()[1]?.toFixed(1)}, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.
+Written by \`npm run bench:machines\`: a small guest with 512 MiB in a \`dir\` pool. Medians, with the range in brackets.
+Software emulation, ${cpus().length} cores with a load of ${load.toFixed(1)} at the start, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.
 
-| What | Ours | Bare QEMU | Ratio | Target |
+| What | Ours | Compared with | Ratio | Target |
 |---|---|---|---|---|
-| live migration: the guest stands still | ${shown(ours)} | ${shown(bare)} | ${(median(ours) / median(bare)).toFixed(2)}x | ≤ 300 ms |`;
-console.log(text);
-if (!process.argv.includes('--no-write')) writeResult('machines', text);
+${rows.join('\n')}`;
+if (values.only === undefined && values['no-write'] !== true) writeResult('machines', text);
