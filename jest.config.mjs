@@ -35,5 +35,6 @@ export default {
     project('conformance', ['test/conformance']),
     project('system', ['test/system']),
     project('installed', ['test/installed']),
+    project('release', ['test/release']),
   ],
 };

@@ -61,15 +61,18 @@ const STAGES = [
   // Few and long: after the others, most lanes would have nothing left to do.
   { name: 'installed', fast: false, needsRoot: true, jobs: () => files('test/installed'), needs: () => machines },
   { name: 'system', fast: false, needsRoot: true, jobs: () => files('test/system'), needs: () => debianImage },
+  // Too slow for every change: `npm run test:release`.
+  { name: 'release', onRequest: true, needsRoot: true, jobs: () => files('test/release'), needs: () => debianMachine },
 ];
 
 /** Undefined also while it is being prepared, which starts programs. */
 let stock = undefined;
 let client70 = undefined;
 stock = await prepare();
-const isAsked = ({ name, fast: isFast }) => (only === undefined ? !fast || isFast : only.includes(name));
+const isAsked = ({ name, fast: isFast, onRequest }) => (only === undefined ? !onRequest && (!fast || isFast) : only.includes(name));
 const debianImage = STAGES.some((stage) => stage.needsRoot && isAsked(stage)) ? makeDebianImage() : undefined;
 const machines = STAGES.some((stage) => stage.name === 'installed' && isAsked(stage)) ? makeMachines() : undefined;
+const debianMachine = only?.includes('release') ? debianImage.then(() => make('test/fixtures/images/debian-machine.mjs')) : undefined;
 const jobs = [];
 for (const stage of STAGES) {
   if (!isAsked(stage)) continue;
