@@ -188,7 +188,8 @@ export class InstanceCreateService {
     const { instance, volume, image } = plan;
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
     await this.places.creation(volume, async (undo) => {
-      await this.volumes.create(volume, files, plan.ownerUid, unpackProgressOn(operation), signal);
+      const config = this.volumes.initialConfig(volume, plan.volumeConfig);
+      await this.volumes.create({ ...volume, config }, files, plan.ownerUid, unpackProgressOn(operation), signal);
       undo.add('remove the volume', () => this.volumes.remove(volume));
       if (signal.aborted) throw new Fault('internal', 'Cancelled');
       await reserveAll(this.networks, plan.nics, undo);

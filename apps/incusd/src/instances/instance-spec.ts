@@ -101,6 +101,7 @@ export interface SpecParts {
   readonly idmap: readonly IdRange[];
   readonly mounts: readonly MountSpec[];
   readonly limited?: InstanceSpec['limited'];
+  readonly datasets?: readonly string[];
   readonly disks?: readonly DiskSpec[];
   readonly usbs?: readonly UsbSpec[];
   readonly pcis?: readonly PciSpec[];
@@ -128,6 +129,7 @@ export function buildSpec(instance: InstanceRecord, parts: SpecParts): InstanceS
     config,
     mounts: parts.mounts,
     ...(parts.limited === undefined ? {} : { limited: parts.limited }),
+    ...(parts.datasets === undefined ? {} : { datasets: parts.datasets }),
     ...(parts.disks === undefined ? {} : { disks: parts.disks }),
     nics: parts.nics,
     ...(tpms.length === 0 ? {} : { tpms }),

@@ -101,7 +101,7 @@ export class SpecBuilder {
     instance: InstanceRecord,
     idmap: readonly IdRange[],
     volumePath: string,
-  ): Promise<Pick<InstanceSpec, 'mounts' | 'limited'>> {
+  ): Promise<Pick<InstanceSpec, 'mounts' | 'limited' | 'datasets'>> {
     const mounts: MountSpec[] = [
       ...(hasGuestApi(instance.expandedConfig) ? [guestApiMount(this.settings.paths.guestApi)] : []),
       ...(await this.host.nodes(instance, idmap)),
@@ -114,7 +114,26 @@ export class SpecBuilder {
       limited.push({ path: pathOf(mount), limits: limitsOf(device) });
     }
     const isLimited = ({ limits }: (typeof limited)[number]): boolean => Object.keys(limits).length > 0;
-    return { mounts, ...(limited.some(isLimited) ? { limited: limited.filter(isLimited) } : {}) };
+    const datasets = await this.datasets(instance);
+    if (datasets.length > 0 && idmap.length === 0) throw invalid('Volumes with zfs.delegate need an unprivileged container');
+    if (datasets.length > 0 && !mounts.some(({ target }) => target === ZFS_CONTROL.target)) mounts.push(ZFS_CONTROL);
+    return {
+      mounts,
+      ...(limited.some(isLimited) ? { limited: limited.filter(isLimited) } : {}),
+      ...(datasets.length > 0 ? { datasets } : {}),
+    };
+  }
+
+  /** The delegated volumes that a container may write to as a whole. */
+  private async datasets(instance: InstanceRecord): Promise<string[]> {
+    const datasets: string[] = [];
+    for (const { type, pool = '', source = '', readonly } of Object.values(instance.expandedDevices)) {
+      if (type !== 'disk' || pool === '' || source.includes('/') || isTrue(readonly)) continue;
+      const volume = source === '' ? this.volumeOf(instance) : ({ pool, project: instance.project, type: 'custom', name: source } as const);
+      const dataset = await this.volumes.delegate(volume);
+      if (dataset !== undefined) datasets.push(dataset);
+    }
+    return datasets;
   }
 
   private async mount(instance: InstanceRecord, name: string, device: Readonly<Record<string, string>>): Promise<MountSpec | undefined> {
@@ -181,3 +200,8 @@ function pathOf({ source, made }: MountSpec): string {
 const guestApiMount = (source: string): MountSpec => ({
   ...{ device: 'guestapi', source, target: '/dev/incus', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] },
 });
+
+const ZFS_CONTROL: MountSpec = {
+  ...{ device: 'zfs.delegate', source: '/dev/zfs', target: '/dev/zfs' },
+  ...{ readonly: false, recursive: false, isFile: true, idmapped: false, options: [] },
+};

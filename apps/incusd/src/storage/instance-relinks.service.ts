@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { InstanceLinks } from './instance-links.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
+import { configOf } from './instance-volumes.service.js';
 
 /** For volumes that were there before their rows. */
 @Injectable()
@@ -17,6 +18,6 @@ export class InstanceRelinks {
     const ref = { type: volume.type, diskName: volume.key };
     this.links.link(volume, driver.volumePath(spec, ref));
     this.links.followSnapshots(volume, driver.snapshotsPath(spec, ref));
-    await driver.setSize(spec, { ...ref, config: { size: volume.size ?? '', 'size.state': volume.stateSize ?? '' } });
+    await driver.setSize(spec, { ...ref, config: configOf(volume, spec) });
   }
 }

@@ -16,6 +16,7 @@ import type { CopiedVolume, CopyOptions, InstanceVolumeSnapshots } from './insta
 import type { InstanceVolume } from './instance-volumes.port.js';
 import { copySource } from '../volumes/usable-pool.js';
 import { PoolMounts } from './pool-mounts.js';
+import { configOf, limitsOf } from './instance-volumes.service.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
 const snapshotRef = (volume: InstanceVolume, snapshot: string): SnapshotRef => ({ ...refOf(volume), snapshot });
@@ -119,11 +120,13 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     await Undo.run(async (undo) => {
       undo.add('remove the link to the snapshots', () => this.follow(target));
       const content = await sourceOf(source.snapshot);
-      const copy = { ...refOf(target), config: { size: target.size ?? '' } };
-      await still(() => to.driver.createVolumeFromCopy(to.spec, copy, content, signal));
+      const config = from.spec.storedVolume?.(refOf(source.volume))?.config;
+      const copy = { ...refOf(target), config: configOf({ ...target, config }, to.spec) };
+      const isWhole = (await to.driver.replicateVolume?.(to.spec, copy, content, { snapshots, refresh: false, signal })) === true;
+      if (!isWhole) await still(() => to.driver.createVolumeFromCopy(to.spec, copy, content, signal));
       undo.add('remove the volume', () => to.driver.deleteVolume(to.spec, refOf(target)));
       for (const snapshot of snapshots) {
-        await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
+        if (!isWhole) await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
         undo.add('remove a snapshot', () => to.driver.deleteSnapshot(to.spec, snapshotRef(target, snapshot)));
       }
       await to.driver.prepareVolume(to.spec, refOf(target), ownerUid);
@@ -145,12 +148,14 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       copySource(from, snapshot === undefined ? refOf(source.volume) : snapshotRef(source.volume, snapshot), to);
     await Undo.run(async (undo) => {
       undo.add('update the snapshot links', () => this.follow(target));
+      const content = await sourceOf(source.snapshot);
+      const copy = { ...refOf(target), config: limitsOf(target, to.spec) };
+      const isWhole = (await to.driver.replicateVolume?.(to.spec, copy, content, { snapshots, refresh: true, signal })) === true;
       for (const snapshot of snapshots) {
-        await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
+        if (!isWhole) await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
         undo.add('remove a snapshot', () => to.driver.deleteSnapshot(to.spec, snapshotRef(target, snapshot)));
       }
-      const content = await sourceOf(source.snapshot);
-      await still(() => to.driver.replaceVolume(to.spec, refOf(target), content, signal));
+      if (!isWhole) await still(() => to.driver.replaceVolume(to.spec, refOf(target), content, signal));
       undo.add('restore the previous content', () => to.driver.undoRestore(to.spec, refOf(target)));
       await to.driver.prepareVolume(to.spec, refOf(target), ownerUid);
       this.follow(target);

@@ -1,4 +1,4 @@
-import type { ReceiveOrder, SendOrder, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { ReceiveOrder, SendOrder, TransferScope, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { port } from '../port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
@@ -7,6 +7,8 @@ import type { InstanceVolume } from './instance-volumes.port.js';
 export interface InstanceVolumeTransfers {
   /** Best first. @throws Fault as `InstanceVolumes.checkPool`; `not-implemented` for pools whose volumes cannot travel */
   types(volume: Pick<InstanceVolume, 'pool' | 'type'>): readonly TransferType[];
+  /** Those of {@link types} that can do one transfer. */
+  typesFor(volume: InstanceVolume, scope: TransferScope): Promise<readonly TransferType[]>;
   /** What the disk of a virtual machine holds, for the other side to make room; 0 for containers. */
   diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number>;
   /** The part of a volume's configuration that its pool knows: the rest may be of another kind of pool. */

@@ -8,8 +8,10 @@ import {
   type ReceiveOrder,
   type SendOrder,
   type TransferableVolumes,
+  type TransferScope,
   type TransferType,
   diskType,
+  suitableTypes,
 } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { knownConfig } from '../volumes/known-config.js';
 import { InstanceLinks } from './instance-links.js';
@@ -35,6 +37,10 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
     const types = driver.transferTypes(spec);
     if (INSTANCE_TYPES[type].volumeContent === 'filesystem') return types;
     return types.map((one) => (one.method === 'rsync' ? diskType(one) : one));
+  }
+
+  typesFor(volume: InstanceVolume, scope: TransferScope): Promise<readonly TransferType[]> {
+    return suitableTypes(this.usable(volume.pool), refOf(volume), this.types(volume), scope);
   }
 
   async diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number> {

@@ -1,5 +1,6 @@
 import type { Fill, ImageFiles, ProgressReport, VolumeContent } from '@incus/drivers/storage/driver.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/volume-streams.js';
+import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import { port } from '../port.js';
 
@@ -15,6 +16,8 @@ export interface InstanceVolume {
   readonly size?: string | undefined;
   /** Of a virtual machine: what may lie beside its disk. */
   readonly stateSize?: string | undefined;
+  /** The volume's own keys, while it has no row on this member. */
+  readonly config?: Readonly<Record<string, string>> | undefined;
 }
 
 /** What instances need of the storage pools. Implemented by the storage feature. */
@@ -23,6 +26,8 @@ export interface InstanceVolumes {
   checkPool(pool: string): void;
   /** Names of the pools, to choose a default from. */
   poolNames(): readonly string[];
+  /** The keys of a new volume: `initial.*` and the pool's presets. @throws Fault `invalid` */
+  initialConfig(volume: InstanceVolume, config: Readonly<Record<string, string>>): Readonly<Record<string, string>>;
   /** The database row of a new volume, inside the transaction that creates the instance. `config` is `initial.*`. */
   insert(tx: Tx, volume: InstanceVolume, config: Readonly<Record<string, string>>): Promise<void>;
   removeRow(tx: Tx, volume: InstanceVolume): Promise<void>;
@@ -60,6 +65,8 @@ export interface InstanceVolumes {
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;
+  /** See `StorageDriver.delegateVolume`. `project` is that of the instance. */
+  delegate(volume: VolumeKey): Promise<string | undefined>;
   /** For disk devices with `pool=` and `source=`. @throws Fault `not-found` */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
 }

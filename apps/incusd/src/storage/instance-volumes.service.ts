@@ -10,6 +10,7 @@ import {
   getStorageVolume,
   insertStorageVolume,
   renameStorageVolume,
+  type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Fill, ImageFiles, PoolSpec, ProgressReport, VolumeRef } from '@incus/drivers/storage/driver.js';
@@ -25,11 +26,16 @@ import { refOf as customRef } from './volume-names.js';
 
 const refOf = (volume: Pick<InstanceVolume, 'type' | 'key'>): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
-/** What a new volume may hold. */
-export const limitsOf = (volume: InstanceVolume, pool: PoolSpec): Readonly<Record<string, string>> => ({
-  size: volume.size || pool.config['volume.size'] || '',
+/** The volume's own keys, with the sizes of its root disk. */
+export const configOf = (volume: InstanceVolume, pool: PoolSpec): Readonly<Record<string, string>> => ({
+  ...(volume.config ?? pool.storedVolume?.(refOf(volume))?.config),
+  size: volume.size ?? '',
   'size.state': volume.stateSize ?? '',
 });
+
+/** As {@link configOf}, for a new volume, whose size the pool may preset. */
+export const limitsOf = (volume: InstanceVolume, pool: PoolSpec): Readonly<Record<string, string>> =>
+  configOf({ ...volume, size: volume.size || pool.config['volume.size'] }, pool);
 
 /** The volumes of instances: a directory in the pool, and a link to it. */
 @Injectable()
@@ -48,13 +54,18 @@ export class InstanceVolumesService implements InstanceVolumes {
     return this.mounts.names;
   }
 
+  initialConfig(volume: InstanceVolume, config: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const filled = withPoolPresets(spec.config, volume.type, config);
+    driver.validateVolume(volume.type, filled, volume.name);
+    return filled;
+  }
+
   async insert(tx: Tx, volume: InstanceVolume, config: Readonly<Record<string, string>>): Promise<void> {
     const nodeId = this.mounts.memberId(tx);
     const pool = getStoragePool(tx, nodeId, volume.pool);
     if (pool.status !== 'Created') throw new Fault('unavailable', 'Storage pool is unavailable on this server');
-    const { driver } = this.mounts.usable(volume.pool);
-    const filled = withPoolPresets(pool.config, volume.type, config);
-    driver.validateVolume(volume.type, filled, volume.name);
+    const filled = this.initialConfig(volume, config);
     const contentType = INSTANCE_TYPES[volume.type].volumeContent;
     await insertStorageVolume(tx, { ...volume, nodeId, contentType, description: '', createdAt: new Date().toISOString(), config: filled });
   }
@@ -133,7 +144,7 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async setSize(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.setSize(spec, { ...refOf(volume), config: { size: volume.size ?? '', 'size.state': volume.stateSize ?? '' } });
+    await driver.setSize(spec, { ...refOf(volume), config: configOf(volume, spec) });
   }
 
   async setOwner(volume: InstanceVolume, ownerUid: number): Promise<void> {
@@ -165,6 +176,16 @@ export class InstanceVolumesService implements InstanceVolumes {
   async usageBytes(volume: InstanceVolume): Promise<number | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     return driver.usageBytes(spec, refOf(volume));
+  }
+
+  async delegate(key: VolumeKey): Promise<string | undefined> {
+    const { driver, spec } = this.mounts.usable(key.pool);
+    if (driver.delegateVolume === undefined) return undefined;
+    const volume = this.store.readNow((view) => {
+      const project = key.type === 'custom' ? effectiveProject(view, key.project, 'storage.volumes') : key.project;
+      return findStorageVolume(view, { ...key, project, nodeId: this.mounts.memberId(view) });
+    });
+    return volume === undefined ? undefined : driver.delegateVolume(spec, { ...customRef(volume), config: volume.config });
   }
 
   async custom(pool: string, project: string, name: string): Promise<AttachedVolume> {

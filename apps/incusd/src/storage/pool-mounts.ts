@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf, notFound } from '@incus/base/fault.js';
 import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { PoolSpec } from '@incus/drivers/storage/driver.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import { unmountBelow } from '@incus/drivers/host/mount.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -16,6 +17,7 @@ import { IntentLog } from '../volumes/intent-log.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
 import { WarningsService } from '../warnings/warnings.service.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
+import { ownerOf } from './volume-names.js';
 
 /** Type of the notes about pools that are being made; their value is the driver and the configuration. */
 export const POOL_NOTE = 'pool';
@@ -141,7 +143,15 @@ export class PoolMounts {
 
   specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {
     const path = join(this.settings.paths.storagePools, pool.name);
-    return { name: pool.name, driver: pool.driver, config: pool.config, path, member: `${this.thisMember.id}` };
+    const storedVolume = (volume: VolumeRef): VolumeSpec | undefined => this.storedVolume(pool.name, volume);
+    return { name: pool.name, driver: pool.driver, config: pool.config, path, member: `${this.thisMember.id}`, storedVolume };
+  }
+
+  private storedVolume(pool: string, { type, diskName }: VolumeRef): VolumeSpec | undefined {
+    const owner = ownerOf({ type, diskName }, false);
+    if (owner === undefined || type === 'image') return undefined;
+    const row = this.store.readNow((view) => findStorageVolume(view, { ...owner, pool, type, nodeId: this.thisMember.id }));
+    return row === undefined ? undefined : { type, diskName, content: row.contentType, config: row.config };
   }
 
   /** This member's key in the database. */

@@ -143,6 +143,10 @@ export class StorageVolumesService {
     const { volume: known } = await this.store.read(checked);
     const work = async (undo: Undo): Promise<void> => {
       const { volume, put } = await this.store.read(checked);
+      if (volume.type !== 'image') {
+        await driver.updateVolume?.(spec, { ...refOf(volume), config: put.config }, volume.config);
+        undo.add('restore the volume settings', () => driver.updateVolume?.(spec, { ...refOf(volume), config: volume.config }, put.config));
+      }
       if ((volume.config['size'] ?? '') !== (put.config['size'] ?? '')) {
         if (volume.type === 'custom' && volume.contentType === 'block') {
           // A disk keeps its new size, whatever happens afterwards.

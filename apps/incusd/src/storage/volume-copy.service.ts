@@ -26,7 +26,7 @@ import { demandInProject } from '../access/authorizer.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';
-import { checkFree, findVolume, requestedContent, volumeEvent } from './custom-volumes.js';
+import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from './custom-volumes.js';
 import { compareSnapshots } from '../volumes/snapshots/compare-snapshots.js';
 import { Snapshots } from '../volumes/snapshots/snapshots.js';
 import { copySource, type UsablePool } from '../volumes/usable-pool.js';
@@ -140,7 +140,11 @@ export class VolumeCopyService {
     const to = this.mounts.usable(target.pool);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
     const ref = refOf(target);
-    await to.driver.createVolumeFromCopy(to.spec, specOf({ ...target, config: what.config }), await from(source.snapshot?.name), signal);
+    const [copy, content] = [specOf({ ...target, config: what.config }), await from(source.snapshot?.name)];
+    const order = { snapshots: what.snapshots.map(({ name }) => name), refresh: false, signal };
+    if ((await to.driver.replicateVolume?.(to.spec, copy, content, order)) === true)
+      return undo.add('remove the volume', () => removeWithSnapshots(to, ref));
+    await to.driver.createVolumeFromCopy(to.spec, copy, content, signal);
     undo.add('remove the volume', () => to.driver.deleteVolume(to.spec, ref));
     for (const { name } of what.snapshots) await this.copySnapshot(to, target, name, await from(name), undo, signal);
   }
@@ -179,6 +183,7 @@ export class VolumeCopyService {
       : { missing: [], extra: [] };
     for (const snapshot of extra) await this.snapshots.removeInTurn(caller, this.kind, found.volume, snapshot);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
+    if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return;
     for (const snapshot of missing)
       await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
     const { driver, spec } = this.mounts.usable(target.pool);
@@ -187,6 +192,35 @@ export class VolumeCopyService {
       await driver.replaceVolume(spec, refOf(target), await from(source.snapshot?.name), signal);
       await driver.finishRestore(spec, refOf(target));
     });
+  }
+
+  /** Refreshes content and snapshots in one step. @returns false when the driver cannot */
+  private async replicate(
+    caller: Caller,
+    target: StorageVolumeRecord,
+    missing: readonly StorageVolumeSnapshotRecord[],
+    source: CopySource,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { driver, spec } = this.mounts.usable(target.pool);
+    if (driver.replicateVolume === undefined) return false;
+    const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
+    let isDone = false;
+    await this.notes.restore(target, async (undo) => {
+      isDone = (await driver.replicateVolume?.(spec, specOf(target), source, order)) === true;
+      if (!isDone) return;
+      undo.add('restore the previous content', () => driver.undoRestore(spec, refOf(target)));
+      await driver.finishRestore(spec, refOf(target));
+      for (const snapshot of order.snapshots)
+        undo.add('remove a snapshot', () => driver.deleteSnapshot(spec, { ...refOf(target), snapshot }));
+      await this.store.transaction(async (tx) => {
+        for (const snapshot of missing) {
+          await insertVolumeSnapshot(tx, { ...snapshot, volumeId: target.id });
+          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
+        }
+      });
+    });
+    return isDone;
   }
 
   private async addSnapshot(

@@ -48,7 +48,7 @@ export const refOf = (volume: OnDisk): VolumeRef => {
 /** For what makes volumes: the limit of a disk is its size, and no limit of the pool's. */
 export const specOf = (volume: OnDisk & { readonly config: ConfigMap }): VolumeSpec => ({
   ...refOf(volume),
-  config: (volume.contentType ?? 'filesystem') === 'filesystem' ? volume.config : {},
+  config: (volume.contentType ?? 'filesystem') === 'filesystem' ? volume.config : { ...volume.config, size: '' },
 });
 
 /** The owner of what lies in a pool. Undefined for names that no volume has. */

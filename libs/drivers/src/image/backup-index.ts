@@ -49,7 +49,16 @@ export const DESCRIPTION_BYTES_MAX = 32 * 1024 * 1024;
 export function backupIndexYaml(index: BackupIndex): string {
   const { name, backend, pool, snapshots, type, optimized, config } = index;
   const listed = snapshots === undefined || snapshots.length === 0 ? {} : { snapshots };
-  const text = descriptionYaml({ name, backend, pool, ...listed, optimized, optimized_header: optimized, type, config: presented(config) });
+  const text = descriptionYaml({
+    name,
+    backend,
+    pool,
+    ...listed,
+    optimized,
+    optimized_header: optimized && backend !== 'zfs',
+    type,
+    config: presented(config),
+  });
   if (Buffer.byteLength(text) > DESCRIPTION_BYTES_MAX) {
     const most = `${DESCRIPTION_BYTES_MAX / 1024 ** 2} MiB`;
     throw invalid(`The description of ${JSON.stringify(name)} and its snapshots has more than ${most}. Export it without snapshots`);

@@ -168,6 +168,8 @@ export interface InstanceSpec {
   readonly mounts: readonly MountSpec[];
   /** Folders, files and block devices of the host that a container reads and writes within limits. */
   readonly limited?: readonly { readonly path: string; readonly limits: DiskLimits }[];
+  /** ZFS datasets that a container manages itself. */
+  readonly datasets?: readonly string[];
   /** Of a virtual machine, the root disk first. Containers have none. */
   readonly disks?: readonly DiskSpec[];
   readonly nics: readonly NicSpec[];

@@ -36,6 +36,7 @@ class Life {
 
 /** Directories, each changed in one step. */
 class FolderTrees implements DiskTrees {
+  readonly fixedKeys = [];
   readonly clonesAtOnce = true;
 
   constructor(private readonly life: Life) {}

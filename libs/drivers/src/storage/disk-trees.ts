@@ -11,11 +11,14 @@ import { arrangeDiskPlaces, arrangePlaces, type Mountable } from './mounted-plac
 import type { TreeLimits } from './tree.driver.js';
 import { removeTree } from './tree-removal.js';
 import type { FileTrees, Trees } from './trees.js';
+import { requireUnchanged } from './volume-config.js';
 import { isDisk, stateBytesOf } from './volume-content.js';
 import { disksOf, FORMER, sourcePath } from './volume-layout.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
 export interface DiskTrees extends FileTrees {
+  /** Keys that cannot change once a disk exists. */
+  readonly fixedKeys: readonly string[];
   /** Makes a disk, or gives it another size, rounded up to what the pool can do. @param volume What it will be, where that is known. */
   resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void>;
   /** What would be free if the disk were removed; undefined when nobody counts. */
@@ -77,8 +80,17 @@ export class TreesWithDisks implements Trees, TreeLimits {
     await this.files.make(path, volume?.type === 'virtual-machine' ? besideDisk(volume) : volume);
   }
 
-  makeApart(path: string): Promise<void> {
-    return this.files.makeApart(path);
+  makeApart(path: string, volume?: VolumeSpec): Promise<void> {
+    return this.files.makeApart(path, volume);
+  }
+
+  async formatOf(path: string): Promise<VolumeSpec['config']> {
+    return this.hasDisk(path) ? {} : ((await this.files.formatOf?.(path)) ?? {});
+  }
+
+  async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    if (this.hasDisk(path) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
+    if (!this.isBare(path)) await this.limits.configure?.(path, volume, before);
   }
 
   disk(path: string): VolumeDisk {
@@ -110,8 +122,8 @@ export class TreesWithDisks implements Trees, TreeLimits {
   /** Beside a disk there are few files. */
   async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     const hasDisk = this.hasDisk(image);
-    if (hasDisk) await this.disks.cloneImage(this.placeOf(image), this.placeOf(path), signal);
-    await this.files.cloneImage(image, path, signal, hasDisk && volume !== undefined ? besideDisk(volume) : undefined);
+    if (hasDisk) await this.disks.cloneImage(this.placeOf(image), this.placeOf(path), signal, volume);
+    await this.files.cloneImage(image, path, signal, hasDisk && volume !== undefined ? besideDisk(volume) : volume);
   }
 
   async freeze(source: CopySource, path: string): Promise<boolean> {
@@ -136,14 +148,14 @@ export class TreesWithDisks implements Trees, TreeLimits {
     else await this.files.rewrite(path, work);
   }
 
-  async move(from: string, to: string): Promise<void> {
+  async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     this.planned.delete(from);
-    if (!this.hasDisk(from)) return this.files.move(from, to);
+    if (!this.hasDisk(from)) return this.files.move(from, to, volume);
     await this.noted({ from, to }, async () => {
       const isBare = this.isBare(from);
       await this.disks.move(this.placeOf(from), this.placeOf(to));
       if (isBare) renameSync(from, to);
-      else await this.files.move(from, to);
+      else await this.files.move(from, to, volume);
       this.bare.delete(from);
       removeEmptyFolder(this.placeOf(from));
     });
@@ -233,7 +245,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   /** What a machine that runs has written may be on its way. */
-  private async flush(path: string): Promise<void> {
+  async flush(path: string): Promise<void> {
     const link = join(this.placeOf(path), DEVICE_LINK);
     if (path.includes('-snapshots/') || !existsSync(link)) return;
     const handle = await open(link, 'r');
@@ -244,7 +256,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     }
   }
 
-  private placeOf(path: string): string {
+  placeOf(path: string): string {
     return join(disksOf(this.pool).path, relative(this.pool.path, path));
   }
 

@@ -9,6 +9,8 @@ export interface PoolSpec {
   readonly path: string;
   /** Which member of the cluster uses it: what it keeps to itself in a pool that several share bears this name. */
   readonly member?: string;
+  /** Looks a volume up in the database. Undefined while it has no row: during its creation or recovery. */
+  readonly storedVolume?: (volume: VolumeRef) => VolumeSpec | undefined;
 }
 
 export type VolumeType = 'container' | 'virtual-machine' | 'custom' | 'image';
@@ -30,7 +32,7 @@ export interface SnapshotRef extends VolumeRef {
 }
 
 export interface VolumeSpec extends VolumeRef {
-  /** Of a custom volume its own; of an instance's `size` and `size.state` of the root disk, where it has them. */
+  /** The volume's own keys; for an instance also `size` and `size.state` of the root disk, where it has them. */
   readonly config: Readonly<Record<string, string>>;
 }
 
@@ -38,6 +40,14 @@ export interface VolumeSpec extends VolumeRef {
 export interface CopySource {
   readonly pool: PoolSpec;
   readonly from: VolumeRef | SnapshotRef;
+}
+
+export interface ReplicationOrder {
+  /** Oldest first. */
+  readonly snapshots: readonly string[];
+  /** The volume exists. Its former content waits for `finishRestore` or `undoRestore`. */
+  readonly refresh: boolean;
+  readonly signal: AbortSignal;
 }
 
 /** Writes the content of something new into the directory it is given, which is empty, and makes its disk. Nobody else sees it before it is complete. */
@@ -126,6 +136,19 @@ export interface StorageDriver {
    * machine grows to its size at once. @throws Fault `invalid` for a disk that would shrink
    */
   setSize(pool: PoolSpec, volume: VolumeSpec): Promise<void>;
+  /** Applies a change of the driver's own keys. @throws Fault `invalid` for keys that are fixed at creation */
+  updateVolume?(pool: PoolSpec, volume: VolumeSpec, before: Readonly<Record<string, string>>): Promise<void>;
+  /** Prepares a volume that containers manage themselves. @returns its ZFS dataset; undefined when it is not delegated. */
+  delegateVolume?(pool: PoolSpec, volume: VolumeSpec): Promise<string | undefined>;
+  /**
+   * Copies or refreshes a volume together with its snapshots, as `receiveOver` does.
+   * @returns false when the driver has no faster way than copying them one by one; nothing was done.
+   */
+  replicateVolume?(pool: PoolSpec, volume: VolumeSpec, source: CopySource, order: ReplicationOrder): Promise<boolean>;
+  /** Whether a container has created datasets below its delegated volume. They are not in the volume's directory. */
+  hasChildVolumes?(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<boolean>;
+  /** Whether the volume's snapshots can be sent or extended in the driver's own format. Default: true. */
+  canStreamSnapshots?(pool: PoolSpec, volume: VolumeRef): Promise<boolean>;
   /** Snapshots go with their volume. */
   renameVolume(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void>;
   /** After a crash in the middle of a rename: moves what is not yet, or no longer, where it belongs. Safe to repeat. */

@@ -5,11 +5,21 @@ import { invalid } from '@incus/base/fault.js';
 import { run } from '../host/process.js';
 import { unpackImage } from '../image/archive.js';
 import { corruptionOf } from '../image/corrupt-archive.js';
-import type { ImageFiles, ProgressReport } from './driver.js';
+import type { ImageFiles, ProgressReport, VolumeSpec } from './driver.js';
 import { SharedLock } from './shared-lock.js';
 import type { Trees } from './trees.js';
 
 const SYNC_TIME_MS_MAX = 3600 * 1000;
+
+/** An image that is unpacked once more, into another kind of tree: `images/FINGERPRINT_NAME`. */
+export interface ImageVariant {
+  readonly name: string;
+  readonly config: VolumeSpec['config'];
+}
+
+type WantedImage = ImageFiles & { readonly variant?: ImageVariant | undefined };
+
+const nameOf = ({ fingerprint, variant }: WantedImage): string => (variant === undefined ? fingerprint : `${fingerprint}_${variant.name}`);
 
 interface CachedImage {
   /** Copying from the image shares it; moving or removing it excludes everyone. */
@@ -44,7 +54,7 @@ export class ImageCache {
   async load(): Promise<void> {
     for (const name of await readdir(this.folder)) {
       const path = join(this.folder, name);
-      if (/^[0-9a-f]{64}$/.test(name)) {
+      if (/^[0-9a-f]{64}(_[a-z0-9]+)?$/.test(name)) {
         // A crash may have come before.
         await this.trees.seal(path);
         this.entry(name).path = path;
@@ -54,12 +64,12 @@ export class ImageCache {
 
   /** Runs `work` with the path of the unpacked image, which stays where it is meanwhile. Unpacks it first if needed. */
   async use<T>(
-    image: ImageFiles,
+    image: WantedImage,
     onProgress: (report: ProgressReport) => void,
     signal: AbortSignal,
     work: (path: string) => Promise<T>,
   ): Promise<T> {
-    const entry = this.entry(image.fingerprint);
+    const entry = this.entry(nameOf(image));
     for (;;) {
       await this.ensure(entry, image, onProgress, signal);
       const outcome = await entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
@@ -80,8 +90,10 @@ export class ImageCache {
   }
 
   async remove(fingerprint: string): Promise<void> {
-    const entry = this.images.get(fingerprint);
-    if (entry === undefined) return;
+    for (const [name, entry] of this.images) if (name.split('_')[0] === fingerprint) await this.discard(entry);
+  }
+
+  private async discard(entry: CachedImage): Promise<void> {
     await entry.unpacking?.catch(() => undefined);
     await entry.lock.exclusive(async () => {
       if (entry.path === undefined) return;
@@ -112,7 +124,7 @@ export class ImageCache {
 
   private async ensure(
     entry: CachedImage,
-    image: ImageFiles,
+    image: WantedImage,
     onProgress: (report: ProgressReport) => void,
     signal: AbortSignal,
   ): Promise<void> {
@@ -134,12 +146,12 @@ export class ImageCache {
 
   private async unpack(
     entry: CachedImage,
-    image: ImageFiles,
+    image: WantedImage,
     onProgress: (report: ProgressReport) => void,
     signal: AbortSignal,
   ): Promise<void> {
     const path = join(this.staging, `image-${randomBytes(8).toString('hex')}`);
-    await this.trees.makeApart(path);
+    await this.trees.makeApart(path, { type: 'image', diskName: nameOf(image), config: image.variant?.config ?? {} });
     try {
       const startedMs = performance.now();
       await unpackImage(image, path, {
@@ -156,16 +168,16 @@ export class ImageCache {
       throw invalid(`The image is damaged: ${damage}. Delete it and import it again`);
     }
     entry.path = path;
-    this.inBackground(this.settle(entry, image.fingerprint, path));
+    this.inBackground(this.settle(entry, nameOf(image), path));
   }
 
   /** Syncs the new tree and gives it its lasting name. */
-  private async settle(entry: CachedImage, fingerprint: string, path: string): Promise<void> {
+  private async settle(entry: CachedImage, name: string, path: string): Promise<void> {
     const result = await run(['sync', '--file-system', '--', path], { timeoutMs: SYNC_TIME_MS_MAX, signal: this.stopped.signal });
     if (result.exitCode !== 0) throw new Error(result.stderr.trim());
     await entry.lock.exclusive(async () => {
       if (entry.path !== path) return;
-      const lasting = join(this.folder, fingerprint);
+      const lasting = join(this.folder, name);
       await this.trees.move(path, lasting);
       entry.path = lasting;
       await this.trees.seal(lasting);

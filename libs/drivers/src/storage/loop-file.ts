@@ -1,4 +1,4 @@
-import { existsSync, statfsSync } from 'node:fs';
+import { existsSync, statfsSync, statSync } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
@@ -16,6 +16,9 @@ export const loopFile = (pool: PoolSpec): string => join(daemonFolder(pool), 'di
 export const sourceOf = (pool: PoolSpec): string => pool.config['source'] ?? '';
 export const isOnLoopFile = (pool: PoolSpec): boolean => sourceOf(pool) === '' || sourceOf(pool) === loopFile(pool);
 export const hasLoopFile = (pool: PoolSpec): boolean => isOnLoopFile(pool) && existsSync(loopFile(pool));
+
+/** Follows links, such as those in /dev/disk/by-id. */
+export const isBlockDevice = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isBlockDevice() === true;
 
 /** Size of the file of a new pool: as asked for, or the stock daemon's fifth of the free space, 5 to 30 GiB. */
 export const newLoopSize = (pool: PoolSpec): string => pool.config['size'] || `${defaultSizeGib(daemonFolder(pool))}GiB`;

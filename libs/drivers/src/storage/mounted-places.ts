@@ -30,8 +30,11 @@ export function makePlace(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
 }
 
-export async function isMountPoint(path: string): Promise<boolean> {
-  return (await readMounts()).some((entry) => entry.mountPoint === path);
+export const isMountPoint = async (path: string): Promise<boolean> => (await mountedType(path)) !== undefined;
+
+/** The type of the file system that is mounted at a path. */
+export async function mountedType(path: string): Promise<string | undefined> {
+  return (await readMounts()).find((entry) => entry.mountPoint === path)?.type;
 }
 
 /** Takes off what is mounted at and below a path. Where somebody still looks into it, it goes from the path at once and in fact later. */

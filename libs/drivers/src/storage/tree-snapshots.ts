@@ -50,8 +50,8 @@ export class TreeSnapshots {
     await mkdir(folder, { recursive: true, mode: 0o700 });
     try {
       if (typeof source !== 'function' && (await trees.freeze(source, target))) return;
-      const { type, diskName, content } = snapshot;
-      const volume: VolumeSpec = { type, diskName, config: {}, ...(content === undefined ? {} : { content }) };
+      const { type } = snapshot;
+      const volume = await this.formatOf(pool, snapshot);
       const take = async (staged: string): Promise<void> => {
         if (typeof source === 'function' && type !== 'custom') await chmod(staged, CLOSED);
         await trees.move(staged, target);
@@ -95,7 +95,8 @@ export class TreeSnapshots {
 
   async replace(pool: PoolSpec, target: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
     await this.requireFinished(pool, target);
-    await this.staged(pool, source, signal, (staged) => this.swap(pool, target, staged));
+    const volume = source.pool.path === pool.path ? undefined : await this.formatOf(pool, target);
+    await this.staged(pool, source, signal, (staged) => this.swap(pool, target, staged), volume);
   }
 
   /** A finished tree takes the place of the volume's, which waits for {@link finishRestore} or {@link undoRestore}. */
@@ -155,6 +156,12 @@ export class TreeSnapshots {
       await trees.discard(staged);
       throw error;
     }
+  }
+
+  /** Describes a tree that can take the place of the volume's. */
+  private async formatOf(pool: PoolSpec, { type, diskName, content }: VolumeRef): Promise<VolumeSpec> {
+    const config = (await (await this.treesOf(pool)).formatOf?.(volumePath(pool, { type, diskName }))) ?? {};
+    return { type, diskName, config, ...(content === undefined ? {} : { content }) };
   }
 
   /** What an earlier restore left may be the only good copy: the next start decides. */

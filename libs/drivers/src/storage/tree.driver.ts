@@ -18,7 +18,7 @@ import type {
   VolumeSpec,
   VolumeType,
 } from './driver.js';
-import { ImageCache } from './image-cache.js';
+import { ImageCache, type ImageVariant } from './image-cache.js';
 import { TreeTransfer } from './transport/tree-transfer.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferableVolumes, type TransferType } from './transport/volume-transfer.js';
 import { moveIfNeeded, TreeSnapshots } from './tree-snapshots.js';
@@ -57,6 +57,8 @@ export interface TreeDriverOptions {
 export interface TreeLimits {
   /** @param bytes Undefined: no limit. */
   limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void>;
+  /** Applies the volume's keys other than its size. @param before Undefined for a new tree. */
+  configure?(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void>;
   /** Undefined without a limit. */
   limitOf(path: string): Promise<number | undefined>;
   /** Bytes that would be free if the tree were removed; undefined when nobody counts. */
@@ -75,6 +77,8 @@ export interface TreeBackEnd {
   readonly version: string;
   readonly poolRules: Rules;
   readonly volumeRules: Rules;
+  /** For volumes that cannot be clones of the plain unpacked image. */
+  imageVariant?(pool: PoolSpec, volume: VolumeSpec): ImageVariant | undefined;
   /** See `StorageDriver.fillPool`. */
   fill(pool: PoolSpec): Readonly<Record<string, string>>;
   /** Makes the file system, dataset or volume group of a new pool, whose directory is there. @returns the configuration to keep. */
@@ -104,6 +108,8 @@ export interface TreeBackEnd {
 /** What there is of one mounted pool. */
 export interface OpenPool extends MountedTrees {
   readonly images: ImageCache;
+  /** The configuration that the trees read. `updatePool` changes it in place. */
+  readonly config: Record<string, string>;
 }
 
 /**
@@ -117,7 +123,7 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   readonly showsImages = true;
   private readonly pools = new Map<string, Promise<OpenPool>>();
   private readonly files: VolumeFileServers;
-  private readonly snapshots: TreeSnapshots;
+  protected readonly snapshots: TreeSnapshots;
   private readonly transfer: TreeTransfer;
 
   constructor(
@@ -158,8 +164,10 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   }
 
   async updatePool(pool: PoolSpec, before: Readonly<Record<string, string>>): Promise<void> {
-    await this.open(pool);
+    const { config } = await this.open({ ...pool, config: before });
     await this.backEnd.update(pool, before);
+    for (const key of Object.keys(config)) delete config[key];
+    Object.assign(config, pool.config);
   }
 
   async deletePool(pool: PoolSpec): Promise<void> {
@@ -249,7 +257,8 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   ): Promise<void> {
     invariant(/^[0-9a-f]{64}$/.test(image.fingerprint), 'a fingerprint is 64 hexadecimal digits');
     await this.staged(pool, volume, signal, async ({ images, trees, limits }, staged) => {
-      await images.use(image, onProgress, signal, (path) => trees.cloneImage(path, staged, signal, volume));
+      const variant = this.backEnd.imageVariant?.(pool, volume);
+      await images.use({ ...image, variant }, onProgress, signal, (path) => trees.cloneImage(path, staged, signal, volume));
       await limitTo({ trees, limits }, staged, volume, fitImageClone);
     });
   }
@@ -270,6 +279,11 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     const { trees, limits } = await this.open(pool);
     const path = volumePath(pool, volume);
     await limits.limit(path, await fitContent(path, volume, trees.disk(path)), volume);
+  }
+
+  async updateVolume(pool: PoolSpec, volume: VolumeSpec, before: Readonly<Record<string, string>>): Promise<void> {
+    const { limits } = await this.open(pool);
+    await limits.configure?.(volumePath(pool, volume), volume, { ...volume, config: before });
   }
 
   async renameVolume(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
@@ -401,7 +415,14 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     const path = volumePath(pool, volume);
     const bytes = await limits.limitOf(path);
     await work();
-    if (bytes !== undefined) await limits.limit(path, bytes);
+    const stored = pool.storedVolume?.(volume);
+    try {
+      if (stored !== undefined) await limits.configure?.(path, stored);
+      if (bytes !== undefined && bytes !== (await limits.limitOf(path))) await limits.limit(path, bytes, stored);
+    } catch (error) {
+      await this.undoRestore(pool, volume);
+      throw error;
+    }
   }
 
   /** Makes a volume under a name that nobody knows and gives it its own when it is complete. */
@@ -420,7 +441,7 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
       signal.throwIfAborted();
       // Owner and mode of a custom volume may be content, and are what they shall be.
       if (volume.type !== 'custom') closeVolume(staged, volume);
-      await open.trees.move(staged, target);
+      await open.trees.move(staged, target, volume);
     } catch (error) {
       await open.trees.discard(staged);
       throw error;
@@ -429,11 +450,12 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
 
   private async openPool(pool: PoolSpec): Promise<OpenPool> {
     makeFolder(pool.path, 0o711);
-    const { trees, limits } = await this.backEnd.mount(pool);
+    const config = { ...pool.config };
+    const { trees, limits } = await this.backEnd.mount({ ...pool, config });
     const images = new ImageCache(join(pool.path, FOLDERS.image), join(pool.path, STAGING), trees, this.options.onProblem);
     await this.snapshots.putBack(pool, trees);
     await images.load();
-    return { trees, limits, images };
+    return { trees, limits, images, config };
   }
 
   private async close(path: string): Promise<void> {
@@ -466,4 +488,5 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
 export async function limitTo({ trees, limits }: MountedTrees, path: string, volume: VolumeSpec, fit = fitContent): Promise<void> {
   const bytes = await fit(path, volume, trees.disk(path));
   if (bytes !== undefined) await limits.limit(path, bytes, volume);
+  await limits.configure?.(path, volume);
 }

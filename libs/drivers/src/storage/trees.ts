@@ -11,7 +11,9 @@ export interface Trees {
   /** The disk that belongs to a tree in the making, or to a volume. */
   disk(path: string): VolumeDisk;
   /** As {@link make}, for trees of very many files: away from where trees were removed lately, where that matters. */
-  makeApart(path: string): Promise<void>;
+  makeApart(path: string, volume?: VolumeSpec): Promise<void>;
+  /** The keys with which {@link make} creates a tree that can take the place of this one. */
+  formatOf?(path: string): Promise<VolumeSpec['config']>;
   /**
    * Makes a tree with all that is in a volume or a snapshot, for its user to write to. On failure part of it may be left.
    * @param volume What it will be, where that is known.
@@ -30,7 +32,7 @@ export interface Trees {
   /** Lets `work` change a snapshot, which is sealed again afterwards. Safe to repeat. */
   rewrite(path: string, work: (path: string) => Promise<void>): Promise<void>;
   /** Gives a tree another name in one step. The target's folder is there, and nothing of its name. */
-  move(from: string, to: string): Promise<void>;
+  move(from: string, to: string, volume?: VolumeSpec): Promise<void>;
   /** Where a tree can be read only after some work, such as a mount: does it. What was reached stays so until it is moved or discarded. */
   reach(path: string): Promise<void>;
   /** The path no longer exists when this resolves. Nothing happens when it does not exist. */

@@ -48,11 +48,11 @@ describe('volumes', () => {
     expect(() => validateVolumeConfig(type, 'filesystem', config, 'v')).toThrow(message);
   });
 
-  test.each(['zfs.block_mode', 'zfs.delegate'])('say that %s is not built yet, and take it where it is off', (key) => {
-    const check = (value: string): void => validateVolumeConfig('custom', 'filesystem', { [key]: value }, 'v', ZFS_VOLUME_RULES);
-    check('false');
-    expect(() => check('true')).toThrow(expect.objectContaining({ kind: 'not-implemented', message: expect.stringContaining(key) }));
-    expect(() => validatePoolConfig({ [`volume.${key}`]: 'true' }, presets(ZFS_VOLUME_RULES))).toThrow('Not implemented');
+  test('get block mode from their pool unless they are disks', () => {
+    const pool = { 'volume.zfs.block_mode': 'true' };
+    validatePoolConfig(pool, presets(ZFS_VOLUME_RULES));
+    expect(withPoolPresets(pool, 'container', {})).toEqual({ 'zfs.block_mode': 'true' });
+    expect([withPoolPresets(pool, 'virtual-machine', {}), withPoolPresets(pool, 'custom', {}, 'block')]).toEqual([{}, {}]);
   });
 
   test('take what the pool presets where it applies to them', () => {

@@ -5,7 +5,7 @@ import { parseByteSize } from '@incus/api/units.js';
 import { octalMode } from '@incus/api/file-mode.js';
 import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/value-checks.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
-import type { VolumeContent, VolumeType } from './driver.js';
+import type { PoolSpec, VolumeContent, VolumeSpec, VolumeType } from './driver.js';
 
 /** Configuration keys that every storage driver has, and how a driver's own are checked beside them. */
 export type Rules = Readonly<Record<string, Check>>;
@@ -116,9 +116,21 @@ export function withPoolPresets(
     if (type !== 'custom' && (key === 'size' || key === 'security.shifted' || key === 'security.unmapped')) continue;
     if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
     if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
+    if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;
     if ((filled[key] ?? '') === '') filled[key] = value;
   }
   return filled;
+}
+
+/** A key of a volume, or the pool's preset for it. */
+export const settingOf = (pool: PoolSpec, volume: VolumeSpec | undefined, key: string): string =>
+  volume?.config[key] || pool.config[`volume.${key}`] || '';
+
+export const isChanged = (before: Config, after: Config, key: string): boolean => (before[key] ?? '') !== (after[key] ?? '');
+
+/** @throws Fault `invalid` when one of the keys differs */
+export function requireUnchanged(before: Config, after: Config, keys: readonly string[]): void {
+  for (const key of keys) if (isChanged(before, after, key)) throw invalid(`${key} cannot be changed`);
 }
 
 /** Whether all members see the same volumes in a pool: its directory is on a file system that they share. */

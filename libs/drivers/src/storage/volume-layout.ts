@@ -59,6 +59,13 @@ export function volumePath(pool: PoolSpec, volume: VolumeRef): string {
   return join(pool.path, FOLDERS[volume.type], name);
 }
 
+/** The volume at a path, as the database has it. */
+export function storedAt(pool: PoolSpec, path: string): VolumeSpec | undefined {
+  const [folder, diskName] = relative(pool.path, path).split('/');
+  const type = (Object.keys(FOLDERS) as VolumeType[]).find((one) => FOLDERS[one] === folder);
+  return type === undefined || diskName === undefined ? undefined : pool.storedVolume?.({ type, diskName });
+}
+
 /** As the contract says it, but where in the pool, not where on the host. */
 export const alreadyThere = (what: 'Volume' | 'Snapshot', pool: PoolSpec, path: string): Fault =>
   conflict(`${what} path "${relative(pool.path, path)}" already exists`);

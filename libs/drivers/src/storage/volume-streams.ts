@@ -1,4 +1,5 @@
-import type { PoolSpec, StorageDriver, VolumeRef, VolumeSpec } from './driver.js';
+import { invalid } from '@incus/base/fault.js';
+import type { PoolSpec, SnapshotRef, StorageDriver, VolumeRef, VolumeSpec, VolumeType } from './driver.js';
 
 /** Files that hold a volume and its snapshots in the driver's own format, below `backup/` in an archive. */
 export interface StreamFile {
@@ -7,6 +8,17 @@ export interface StreamFile {
   /** Absolute. */
   readonly path: string;
 }
+
+const PREFIXES: Readonly<Record<VolumeType, { readonly volume: string; readonly snapshots: string }>> = {
+  container: { volume: 'container', snapshots: 'snapshots' },
+  'virtual-machine': { volume: 'virtual-machine', snapshots: 'virtual-machine-snapshots' },
+  custom: { volume: 'volume', snapshots: 'volume-snapshots' },
+  image: { volume: 'image', snapshots: 'image-snapshots' },
+};
+
+/** How the names of stream files begin. @param snapshot Empty: the volume itself. */
+export const streamName = (type: VolumeType, snapshot: string): string =>
+  snapshot === '' ? PREFIXES[type].volume : `${PREFIXES[type].snapshots}/${snapshot}`;
 
 export interface SendRequest {
   /** Oldest first. What a snapshot has in common with the one before is sent once. */
@@ -33,3 +45,13 @@ export interface StreamingVolumes {
 }
 
 export const isStreaming = (driver: StorageDriver): driver is StorageDriver & StreamingVolumes => 'sendVolume' in driver;
+
+/** Before a volume is copied file by file. @throws Fault `invalid` when the copy would lose data */
+export async function requireNoChildren(
+  { driver, spec }: { readonly driver: StorageDriver; readonly spec: PoolSpec },
+  from: VolumeRef | SnapshotRef,
+): Promise<void> {
+  if ((await driver.hasChildVolumes?.(spec, from)) !== true) return;
+  const advice = 'Use a zfs pool or an optimized backup, and leave out the snapshots if this error remains';
+  throw invalid(`Volume "${from.diskName}" has child datasets, which a copy of its files would lose. ${advice}`);
+}

@@ -19,12 +19,15 @@ export const VOLUME_TEXTS: KeyTexts = {
   'snapshots.expiry': ['Age at which new snapshots are deleted, such as `2w` or `1d 12H`.', 'never'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily` and so on.', 'never'],
-  'zfs.block_mode': undefined,
-  'zfs.blocksize': ['Size of the blocks of new files, a power of two from 512B to 16MiB.', '`128KiB`'],
-  'zfs.delegate': undefined,
+  'zfs.block_mode': ['Makes the volume a ZFS volume with the file system `block.filesystem`, instead of a dataset.', '`false`'],
+  'zfs.blocksize': [
+    'Block size, a power of two from 512B to 16MiB. ZFS volumes use at most 128KiB and cannot change it.',
+    '`128KiB`; `16KiB` for ZFS volumes',
+  ],
+  'zfs.delegate': ['Lets unprivileged containers manage the dataset with `zfs`. Needs ZFS 2.2.', '`false`'],
   // Any snapshot can be restored, and none has to go for that.
   'zfs.remove_snapshots': undefined,
-  'zfs.reserve_space': ['Keeps the size of the volume free for it.', '`false`'],
+  'zfs.reserve_space': ['Keeps the size of a dataset free for it.', '`false`'],
   'zfs.use_refquota': ['Snapshots do not count towards the size.', '`false`'],
 };
 
@@ -32,6 +35,7 @@ export const VOLUME_TEXTS: KeyTexts = {
 export const POOL_TEXTS: KeyTexts = {
   'btrfs.mount_options': ['Options with which the file system is mounted.', '`user_subvol_rm_allowed`'],
   'dir.shared': ['Declares that all members of the cluster share the folder, as on CephFS.', '`false`'],
+  'lvm.metadata_size': ['Size of the metadata area of a new physical volume.', 'chosen by LVM'],
   'lvm.thinpool_metadata_size': ['Size of the metadata of the thin pool.', 'chosen by LVM'],
   'lvm.thinpool_name': ['Name of the thin pool.', '`IncusThinPool`'],
   'lvm.use_thinpool': ['Keeps volumes in a thin pool, where copies are made at once.', '`true`'],

@@ -191,7 +191,8 @@ export class BackupImportService {
   }
 
   private async unpack(plan: Plan, file: string, undo: Undo, signal: AbortSignal): Promise<void> {
-    const { backup, volume, ownerUid } = plan;
+    const { backup, ownerUid } = plan;
+    const volume = { ...plan.volume, config: this.volumeContent(plan.volume, backup.config.volume).config };
     const { optimized } = backup;
     const arrived = { file, optimized, layout: LAYOUTS[volume.type], snapshots: plan.snapshots.map(({ name }) => name) };
     const made = (): void => undo.add('remove the volume', () => this.volumes.remove(volume));

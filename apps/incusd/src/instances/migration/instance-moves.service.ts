@@ -261,8 +261,7 @@ export class InstanceMoves implements InstanceMover {
   ): Promise<ConfigMap> {
     const { pool, project, name } = plan.to;
     const snapshots = plan.snapshots.map((snapshot) => snapshot.name);
-    const types = this.transfers
-      .types(plan.from)
+    const types = (await this.transfers.typesFor(plan.from, { refresh: false, withSnapshots: snapshots.length > 0 }))
       .filter(({ method }) => !isLive || method === 'disk')
       .map(({ method, features }) => ({ method, features: [...features] }));
     const live = !isLive ? {} : ({ live: isShared ? 'shared' : 'copied' } as const);

@@ -11,7 +11,7 @@ import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/st
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { CRIU_NONE, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { TransferScope, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { NicAttachments } from '../../networks/nic-attachments.port.js';
@@ -115,21 +115,19 @@ export class MigrationSinkService {
     const offer = await peer.receiveHeader();
     const snapshots = this.snapshotsIn(offer, volume);
     await this.judge(instance.project.name, instance, snapshots);
-    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: false });
+    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: false, withSnapshots: snapshots.length > 0 });
     const names = snapshots.map((snapshot) => snapshot.name);
     await this.places.creation(volume, async (undo) => {
       const order = { channel: peer.fs, type: agreed.type, snapshots: names, refresh: false, twice: agreed.twice, signal };
-      await this.transfers.receive(volume, { ...order, onProgress: progressOn(operation, instance.name) }, plan.ownerUid);
+      const config = this.transfers.known(volume, agreed.index.volume.config);
+      await this.transfers.receive({ ...volume, config }, { ...order, onProgress: progressOn(operation, instance.name) }, plan.ownerUid);
       undo.add('remove the volume', () => this.volumes.remove(volume));
       await reserveAll(this.networks, plan.nics, undo);
       await this.store.transaction(async (tx) => {
         const instanceId = await insertInstance(tx, instance);
         for (const snapshot of snapshots)
           await insertInstanceSnapshot(tx, { ...snapshot, instanceId, config: adoptedConfig(snapshot.config, instance.config) });
-        const described = {
-          description: agreed.index.volume.description,
-          config: this.transfers.known(volume, agreed.index.volume.config),
-        };
+        const described = { description: agreed.index.volume.description, config };
         const { nodeId, createdAt } = instance;
         const contentType = INSTANCE_TYPES[instance.type].volumeContent;
         await insertStorageVolume(tx, { ...volume, nodeId, contentType, createdAt, ...described });
@@ -175,7 +173,8 @@ export class MigrationSinkService {
     const excludeOlder = post.source.refresh_exclude_older === true;
     const missing = post.source.instance_only === true ? [] : await this.refreshing.clear(caller, instance, offered, excludeOlder);
     const snapshots = offered.filter(({ name }) => missing.includes(name));
-    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: true });
+    const withSnapshots = offered.length > 0 && post.source.instance_only !== true;
+    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: true, withSnapshots });
     const arriving = snapshots.map((row): ArrivingSnapshot => ({ row, volume: this.describe(volume, agreed.index, row.name) }));
     const names = snapshots.map((snapshot) => snapshot.name);
     const order = { channel: peer.fs, type: agreed.type, snapshots: names, refresh: true, twice: agreed.twice, signal };
@@ -214,13 +213,13 @@ export class MigrationSinkService {
     peer: MigrationLink,
     offer: MigrationHeader,
     volume: InstanceVolume,
-    wanted: Pick<Agreement, 'snapshots'> & { readonly refresh: boolean },
+    wanted: Pick<Agreement, 'snapshots'> & TransferScope,
   ): Promise<Agreement> {
     if (offer.isShifted) throw notImplemented('migration of containers whose files have shifted owners');
     const { refresh, snapshots } = wanted;
     const runs = offer.criu === CRIU_NONE;
     const { type, index } = await acceptOffer(peer, offer, {
-      types: this.transfers.types(volume).filter(({ method }) => !refresh || method !== 'btrfs'),
+      types: await this.transfers.typesFor(volume, wanted),
       snapshots: snapshots.map(({ name }) => name),
       refresh,
       criu: runs ? CRIU_NONE : undefined,

@@ -9,6 +9,7 @@ import {
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { CRIU_NONE, DISK_SIZE_KEY, type MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
+import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
@@ -86,7 +87,7 @@ export class MigrationSourceService {
     const snapshots = withSnapshots ? this.store.readNow((view) => listInstanceSnapshots(view, instance.id)) : [];
     const runs = snapshot === undefined && this.runtime.isRunning(instance.id);
     const { type, refresh, answer, outcome, ...accepted } = await offerVolume(peer, {
-      types: this.transfers.types(volume),
+      types: await this.transfers.typesFor(volume, { refresh: false, withSnapshots: snapshots.length > 0 }),
       volumeSize: await this.transfers.diskBytes(volume, snapshot?.name),
       criu: runs ? CRIU_NONE : undefined,
       predump: false,
@@ -97,6 +98,7 @@ export class MigrationSourceService {
       channel: peer.fs,
       type,
       refresh,
+      volumeOnly: !withSnapshots,
       allowInconsistent: wish.allowInconsistent,
       signal,
       onProgress: progressOn(operation, instance.name),
@@ -106,7 +108,7 @@ export class MigrationSourceService {
       const send = (): Promise<void> =>
         this.transfers.send(volume, snapshot?.name, { ...order, snapshots: pass === 0 ? accepted.snapshots : [] });
       // What goes first may change under way: the second pass brings what is right.
-      const mayChange = snapshot !== undefined || wish.allowInconsistent || type.method === 'btrfs';
+      const mayChange = snapshot !== undefined || wish.allowInconsistent || isStream(type.method);
       await (!mayChange && pass === passes - 1 ? this.copies.still(caller, instance, send) : send());
     };
     try {

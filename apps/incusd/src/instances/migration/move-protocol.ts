@@ -9,7 +9,7 @@ import type { TransferType } from '@incus/drivers/storage/transport/volume-trans
  * answer, the volume, that it has arrived, and that the move is committed. Everything else they know from the database.
  */
 
-const transferType = z.object({ method: z.enum(['rsync', 'disk', 'btrfs']), features: z.array(z.string()) });
+const transferType = z.object({ method: z.enum(['rsync', 'disk', 'btrfs', 'zfs']), features: z.array(z.string()) });
 
 export const OfferSchema = z.object({
   instance: z.number().int(),

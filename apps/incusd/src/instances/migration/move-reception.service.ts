@@ -4,6 +4,7 @@ import { conflict, Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
@@ -106,7 +107,9 @@ export class MoveReception {
     if (instance === undefined) throw new Fault('not-found', 'Instance not found');
     const type = agreeOn(offer.types, this.transfers.types({ pool: offer.pool, type: instance.type }));
     const { pool, project, name } = offer;
-    const volume = { ...this.specs.volumeOf(instance), pool, project, name, key: instanceKey(project, name) };
+    const from = this.specs.volumeOf(instance);
+    const config = this.store.readNow((view) => findStorageVolume(view, from))?.config;
+    const volume = { ...from, config, pool, project, name, key: instanceKey(project, name) };
     await this.settlement.settleEarlier(volume);
     // Once it is noted it is ours to remove.
     if (offer.live !== 'shared' && (await this.transfers.exists(volume))) throw conflict(`Volume "${volume.key}" is there already`);

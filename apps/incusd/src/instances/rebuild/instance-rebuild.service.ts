@@ -7,6 +7,7 @@ import type { InstanceSource } from '@incus/api/instance.js';
 import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { findInstanceById, type InstanceRecord, setInstanceStateful, updateInstance } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { randomUUID } from 'node:crypto';
 import { type Caller, link } from '../../access/caller.js';
@@ -94,8 +95,9 @@ export class InstanceRebuildService {
     const volume = this.specs.volumeOf(instance);
     const ownerUid = this.idMaps.rootUid(instance.type, instance.expandedConfig);
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
+    const config = this.store.readNow((view) => findStorageVolume(view, volume))?.config;
     // No instance has a dot in its name.
-    const made: InstanceVolume = { ...volume, name: `${volume.name}.rebuild`, key: `${volume.key}.rebuild` };
+    const made: InstanceVolume = { ...volume, config, name: `${volume.name}.rebuild`, key: `${volume.key}.rebuild` };
     const after = {
       ...instance,
       config: rebuiltConfig(instance, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig))),

@@ -21,7 +21,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/storage/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
 import type { MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { suitableTypes, type TransferScope, type TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { MigrationIndex } from '../../volumes/migration/migration-index.js';
 import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
@@ -104,8 +104,12 @@ export class VolumeSinkService {
     const pool = this.mounts.usable(target.pool);
     const offer = await peer.receiveHeader();
     const snapshots = post.source.volume_only ? [] : arriving(offer);
-    const { type, index } = await this.agree(peer, offer, target, snapshots, false);
-    const config = sizedAs(offer, withPoolPresets(pool.spec.config, 'custom', post.config, target.contentType), target);
+    const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: false, withSnapshots: snapshots.length > 0 });
+    // A stream brings its own format.
+    const presets = Object.entries(pool.spec.config).filter(
+      ([key]) => type.method !== 'zfs' || !/^volume\.(block\.|zfs\.block_mode)/.test(key),
+    );
+    const config = sizedAs(offer, withPoolPresets(Object.fromEntries(presets), 'custom', post.config, target.contentType), target);
     const ref = refOf(target);
     await this.notes.creation(target, async (undo) => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: false, twice: false, signal };
@@ -147,7 +151,8 @@ export class VolumeSinkService {
       : compareSnapshots(offered, has, { excludeOlder: post.source.refresh_exclude_older, resolutionMs: 1 });
     for (const snapshot of compared.extra) await this.snapshots.removeInTurn(caller, this.kind, volume, snapshot);
     const snapshots = compared.missing;
-    const { type, index } = await this.agree(peer, offer, target, snapshots, true);
+    const withSnapshots = offered.length > 0 && !post.source.volume_only;
+    const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: true, withSnapshots });
     const ref = refOf(target);
     await this.notes.restore(target, async (undo) => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: true, twice: false, signal };
@@ -169,17 +174,19 @@ export class VolumeSinkService {
     await pool.driver.finishRestore(pool.spec, ref);
   }
 
-  private agree(
+  private async agree(
     peer: MigrationLink,
     offer: MigrationHeader,
-    { pool, contentType }: OwnVolume,
+    target: OwnVolume,
     snapshots: readonly Arriving[],
-    refresh: boolean,
+    scope: TransferScope,
   ): Promise<Agreement> {
+    const { contentType } = target;
+    const pool = this.mounts.usable(target.pool);
     return acceptOffer(peer, offer, {
-      types: travelTypes(this.mounts.usable(pool), contentType),
+      types: await suitableTypes(pool, refOf(target), travelTypes(pool, contentType), scope),
       snapshots: snapshots.map(({ name }) => name),
-      refresh,
+      refresh: scope.refresh,
       volumeSize: offer.volumeSize,
       check: (index) => {
         // A source of another content type would send a disk in place of files.

@@ -8,6 +8,7 @@ import type { VolumeBackupConfig } from '@incus/drivers/image/backup-index.js';
 import { diskBytesIn } from '@incus/drivers/storage/disk-file.js';
 import type { SnapshotRef, VolumeRef } from '@incus/drivers/storage/driver.js';
 import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
+import { suitableTypes } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
 import { Migrations } from '../../volumes/migration/migrations.js';
@@ -82,7 +83,7 @@ export class VolumeSourceService {
     const ref = refOf(volume);
     const from = snapshot === undefined ? ref : { ...ref, snapshot: snapshot.name };
     const accepted = await offerVolume(peer, {
-      types: travelTypes(pool, volume.contentType),
+      types: await suitableTypes(pool, ref, travelTypes(pool, volume.contentType), { refresh: false, withSnapshots }),
       snapshots: config.volume_snapshots.map(migrated),
       volumeSize: volume.contentType === 'filesystem' ? 0 : await diskBytesIn(await pathOf(pool, from)),
       index: (isWanted) => ({
@@ -95,6 +96,7 @@ export class VolumeSourceService {
       type: accepted.type,
       snapshots: accepted.snapshots,
       refresh: accepted.refresh,
+      volumeOnly: !withSnapshots,
       // Whoever has it attached goes on using it.
       allowInconsistent: true,
       signal,

@@ -10,9 +10,9 @@ export function transferOf({ driver }: UsablePool): StorageDriver & Transferable
   return driver;
 }
 
-/** Custom volumes go file by file, and disks and ISO images as they are: every kind of pool can that. */
+/** Custom volumes go as ZFS streams, or else file by file, and disks and ISO images as they are. */
 export const travelTypes = (pool: UsablePool, content: VolumeContentType): readonly TransferType[] =>
   transferOf(pool)
     .transferTypes(pool.spec)
-    .filter((type) => type.method === 'rsync')
-    .map((type) => (content === 'filesystem' ? type : diskType(type)));
+    .filter((type) => type.method !== 'btrfs')
+    .map((type) => (content === 'filesystem' || type.method !== 'rsync' ? type : diskType(type)));

@@ -6,7 +6,7 @@ import { type BackupLayout, packedParts, unpackParts } from '@incus/drivers/imag
 import { packBackup } from '@incus/drivers/image/backup-pack.js';
 import { unpackBackupStreams } from '@incus/drivers/image/backup-unpack.js';
 import type { Fill, StorageDriver, VolumeRef } from '@incus/drivers/storage/driver.js';
-import { isStreaming, type ReceiveRequest } from '@incus/drivers/storage/volume-streams.js';
+import { isStreaming, type ReceiveRequest, requireNoChildren } from '@incus/drivers/storage/volume-streams.js';
 import type { UsablePool } from '../usable-pool.js';
 import type { PackOrder } from './backup-kind.js';
 
@@ -24,10 +24,12 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
   const { ref, layout, description } = volume;
   const { snapshots } = volume.index;
   const { compression, target, onProgress, signal } = order;
-  const optimized = order.optimized && isStreaming(driver);
+  const canStream = snapshots.length === 0 || ((await driver.canStreamSnapshots?.(spec, ref)) ?? true);
+  const optimized = order.optimized && canStream && isStreaming(driver);
   const index = backupIndexYaml({ ...volume.index, backend: driver.name, pool: spec.name, optimized });
   const archive = { index, compression, target, onProgress, signal };
   if (!optimized) {
+    await requireNoChildren({ driver, spec }, ref);
     const trees = [];
     for (const snapshot of snapshots)
       trees.push(...(await packedParts(layout, await driver.reachSnapshot(spec, { ...ref, snapshot }), snapshot)));

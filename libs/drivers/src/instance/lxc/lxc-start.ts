@@ -28,6 +28,8 @@ export interface InstanceFiles extends LxcFiles {
   readonly dir: string;
   readonly config: string;
   readonly filterCache: string;
+  /** Names of the delegated ZFS datasets. */
+  readonly datasets: string;
   /** What the tool that starts the container wrote to stderr. */
   readonly startLog: string;
 }
@@ -39,6 +41,7 @@ export function filesOf(paths: LxcPaths, key: string): InstanceFiles {
     dir,
     config: join(dir, 'lxc.conf'),
     filterCache: join(dir, 'seccomp.bpf'),
+    datasets: join(dir, 'datasets'),
     startLog: join(logs, 'lxc-start.log'),
     sidecarPath: paths.sidecarPath,
     runDir: paths.runDir,
@@ -122,6 +125,7 @@ async function prepareFiles(paths: LxcPaths, spec: InstanceSpec): Promise<Instan
     rm(join(files.dir, 'fenced'), { force: true }),
     spec.leaseEpoch === undefined ? rm(join(files.dir, 'leased'), { force: true }) : writeFile(join(files.dir, 'leased'), spec.leaseEpoch),
     rm(files.filterCache, { force: true }),
+    rm(files.datasets, { force: true }),
     rm(files.startLog, { force: true }),
     rm(files.consoleLogFile, { force: true }),
     rm(`${files.consoleLogFile}.1`, { force: true }),

@@ -48,6 +48,7 @@ import type {
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { haltSignal } from './halt-signal.js';
 import { HookSocket } from './hook-socket.js';
+import { delegateDatasets } from './delegated-datasets.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { findGuest, namespaceOf } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
@@ -162,6 +163,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
+      await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
       const container = await this.adopt(spec, record);
       for (const mount of spec.mounts) await this.sources.mounted(mount);
       await this.hostSide(spec).started(spec.nics, record.init.pid);
@@ -296,6 +298,10 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
       undo.add('restore access to devices', () => this.allowDevices(after, after.mounts, mounts));
       await this.allowDevices(after, mounts, after.mounts);
       await devices.changeMounts(mountChanges(mounts, after.mounts), undo);
+      const delegate = ({ datasets }: InstanceSpec): Promise<void> =>
+        delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
+      undo.add('restore delegated datasets', () => delegate(before));
+      await delegate(after);
       await hostSide.note([...before.nics, ...after.nics]);
       await devices.changeNics(nicChanges(before.nics, after.nics), undo);
       undo.add('restore proxies', () => this.proxies.follow(after.key, container.record.init, before.proxies));

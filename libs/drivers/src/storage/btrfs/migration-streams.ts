@@ -1,10 +1,9 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { start } from '../../host/process.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../driver.js';
 import { type Channel, receiveDocument, sendDocument } from '../transport/channel.js';
-import { lastWords, pump } from '../transport/pump.js';
+import { receiveStream, sendStream } from '../transport/stream-programs.js';
 import type { ReceiveOrder, SendOrder, TransferType } from '../transport/volume-transfer.js';
 import { freeVolumePath, snapshotPath, sourcePath, stagingPath, TRASH } from '../volume-layout.js';
 import { freeze, receiveInto, requireRoots, takeReceived } from './backup-streams.js';
@@ -44,7 +43,7 @@ export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | Snapshot
       for (const { path } of own) {
         const before = parent === undefined ? undefined : join(parent, path);
         const difference = before !== undefined && isSubvolume(before) ? ['-p', before] : [];
-        await sendOne(['btrfs', 'send', '--quiet', ...difference, join(copy, path)], channel, order);
+        await sendStream(['btrfs', 'send', '--quiet', ...difference, join(copy, path)], () => channel.output(), order);
       }
       parent = copy;
     }
@@ -53,28 +52,6 @@ export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | Snapshot
     const trash = join(pool.path, TRASH);
     for (const folder of await readdir(staging)) await removeSubvolume(join(staging, folder, SENT_NAME), trash);
     await removeSubvolume(staging, trash);
-  }
-}
-
-async function sendOne(argv: readonly [string, ...string[]], channel: Channel, { signal, onProgress }: SendOrder): Promise<void> {
-  signal.throwIfAborted();
-  const program = await start(argv);
-  const said = lastWords(program);
-  const output = channel.output();
-  const stop = (): void => program.kill('SIGKILL');
-  signal.addEventListener('abort', stop, { once: true });
-  // Nobody to send to: the program would wait for a reader.
-  output.once('error', stop);
-  try {
-    let bytes = 0;
-    await pump(program.stdout, output, (chunk) => onProgress((bytes += chunk.length)));
-    const code = await program.exited;
-    signal.throwIfAborted();
-    if (output.errored !== null) throw output.errored;
-    if (code !== 0) throw new Fault('internal', `Btrfs send failed: exit status ${code} (${said()})`);
-  } finally {
-    stop();
-    signal.removeEventListener('abort', stop);
   }
 }
 
@@ -109,37 +86,15 @@ const END_COMMAND = 21;
  */
 async function receiveOne(channel: Channel, received: string, name: string, { signal, onProgress }: ReceiveOrder): Promise<string> {
   const before = new Set(await readdir(received));
-  signal.throwIfAborted();
-  const program = await start(['btrfs', 'receive', '--quiet', '--chroot', '-e', received]);
-  const said = lastWords(program);
-  program.stdout.resume();
-  const input = channel.input();
-  const stop = (): void => program.kill('SIGKILL');
-  const abort = (): void => {
-    stop();
-    input.destroy(signal.reason as Error);
-  };
-  signal.addEventListener('abort', abort, { once: true });
-  let bytes = 0;
   let last = Buffer.alloc(0);
-  try {
-    await pump(input, program.stdin, (chunk) => {
-      bytes += chunk.length;
+  await receiveStream(['btrfs', 'receive', '--quiet', '--chroot', '-e', received], () => channel.input(), {
+    signal,
+    onProgress: (bytes, chunk) => {
       last = Buffer.concat([last, chunk.subarray(-END_BYTES)]).subarray(-END_BYTES);
       onProgress(bytes);
-    });
-    const code = await program.exited;
-    signal.throwIfAborted();
-    if (code !== 0) {
-      if (said().includes('No space left on device'))
-        throw new Fault('internal', 'Failed to receive: run out of disk space', { said: said() });
-      throw invalid(`Failed BTRFS receive: exit status ${code} (${said()})`);
-    }
-    const isComplete = last.length === END_BYTES && last.readUInt32LE(0) === 0 && last.readUInt16LE(4) === END_COMMAND;
-    if (!isComplete) throw invalid('The stream of a subvolume breaks off');
-    return await takeReceived(received, before, name);
-  } finally {
-    stop();
-    signal.removeEventListener('abort', abort);
-  }
+    },
+  });
+  const isComplete = last.length === END_BYTES && last.readUInt32LE(0) === 0 && last.readUInt16LE(4) === END_COMMAND;
+  if (!isComplete) throw invalid('The stream of a subvolume breaks off');
+  return takeReceived(received, before, name);
 }

@@ -4,6 +4,7 @@ import { invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
 import type { VolumeType } from '../driver.js';
+import { streamName } from '../volume-streams.js';
 
 /** One subvolume among the streams of a volume, in the contract's form: `optimized_header.yaml`. */
 export interface StreamedSubvolume {
@@ -43,17 +44,9 @@ export function parseHeader(text: string): StreamedSubvolume[] {
   return result.data.subvolumes;
 }
 
-const PREFIXES: Readonly<Record<VolumeType, { readonly volume: string; readonly snapshots: string }>> = {
-  container: { volume: 'container', snapshots: 'snapshots' },
-  'virtual-machine': { volume: 'virtual-machine', snapshots: 'virtual-machine-snapshots' },
-  custom: { volume: 'volume', snapshots: 'volume-snapshots' },
-  image: { volume: 'image', snapshots: 'image-snapshots' },
-};
-
 /** Name of a subvolume's file below `backup/`. */
 export function streamFileName(type: VolumeType, { snapshot, path }: Pick<StreamedSubvolume, 'snapshot' | 'path'>): string {
-  const prefix = PREFIXES[type];
-  const start = snapshot === '' ? prefix.volume : `${prefix.snapshots}/${snapshot}`;
+  const start = streamName(type, snapshot);
   return path === '/' ? `${start}.bin` : `${start}_${encoded(path.slice(1))}.bin`;
 }
 

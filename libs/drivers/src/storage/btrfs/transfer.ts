@@ -1,11 +1,8 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import { Fault } from '@incus/base/fault.js';
-import { type RunningProcess, start } from '../../host/process.js';
+import { pipeStream } from '../transport/stream-programs.js';
 import { clearPlace, copySubvolume, isReadOnly, nestedSubvolumes, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
-
-const SAID_BYTES_MAX = 2000;
 
 /** Folders of two pools in which trees are made and removed; nobody else looks into them. */
 export interface TransferPlaces {
@@ -47,36 +44,8 @@ export async function transferSubvolume(source: string, target: string, places: 
 /** @returns what was received, read-only. */
 async function transferOne(source: string, folder: string, signal: AbortSignal): Promise<string> {
   await mkdir(folder, { mode: 0o700 });
-  signal.throwIfAborted();
-  const sender = await start(['btrfs', 'send', '--quiet', source]);
-  const receiver = await start(['btrfs', 'receive', '--quiet', folder]);
-  const [sent, got] = [lastWords(sender), lastWords(receiver)];
-  receiver.stdout.resume();
-  const stop = (): void => {
-    sender.kill('SIGKILL');
-    receiver.kill('SIGKILL');
-  };
-  signal.addEventListener('abort', stop, { once: true });
-  try {
-    // A side that ends early closes the stream: its status and its words say why.
-    await pipeline(sender.stdout, receiver.stdin).catch(() => receiver.stdin.destroy());
-    const [sendStatus, receiveStatus] = await Promise.all([sender.exited, receiver.exited]);
-    signal.throwIfAborted();
-    if (receiveStatus !== 0) throw new Fault('internal', `Failed BTRFS receive: exit status ${receiveStatus} (${got()})`);
-    if (sendStatus !== 0) throw new Fault('internal', `Failed BTRFS send: exit status ${sendStatus} (${sent()})`);
-  } finally {
-    stop();
-    signal.removeEventListener('abort', stop);
-  }
+  await pipeStream(['btrfs', 'send', '--quiet', source], ['btrfs', 'receive', '--quiet', folder], signal);
   return join(folder, basename(source));
-}
-
-function lastWords(program: RunningProcess): () => string {
-  let said = '';
-  program.stderr.on('data', (chunk: Buffer) => {
-    said = (said + chunk.toString('utf8')).slice(-SAID_BYTES_MAX);
-  });
-  return () => said.trim().replaceAll('\n', ' ');
 }
 
 async function removeReceived(folder: string, trash: string): Promise<void> {

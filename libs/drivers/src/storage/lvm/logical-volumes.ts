@@ -3,8 +3,10 @@ import { join, relative, sep } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { isTrueOrEmpty } from '@incus/api/go-text.js';
+import { parseByteSize } from '@incus/api/units.js';
 import { run, runOk } from '../../host/process.js';
-import type { PoolSpec } from '../driver.js';
+import type { PoolSpec, VolumeSpec } from '../driver.js';
+import { settingOf } from '../volume-config.js';
 import { FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
 
 /** Names of logical volumes as the stock daemon makes them, and the commands that deal with them. */
@@ -61,18 +63,20 @@ export const deviceOf = (pool: PlacedPool, path: string): string => join('/dev',
 export interface LogicalVolume {
   readonly name: string;
   readonly origin: string;
+  /** Empty outside of a thin pool. */
+  readonly thinPool: string;
 }
 
 /** @throws Fault when there is no such group */
 export async function listVolumesOf(group: string): Promise<LogicalVolume[]> {
-  const listed = await lvm('lvs', '--noheadings', '--separator', '/', '-o', 'lv_name,origin', '--', group);
+  const listed = await lvm('lvs', '--noheadings', '--separator', '/', '-o', 'lv_name,origin,pool_lv', '--', group);
   return listed
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '')
     .map((line) => {
-      const [name = '', origin = ''] = line.split('/');
-      return { name, origin };
+      const [name = '', origin = '', thinPool = ''] = line.split('/');
+      return { name, origin, thinPool };
     });
 }
 
@@ -85,3 +89,27 @@ export async function tagsOf(group: string): Promise<readonly string[] | undefin
 }
 
 export const isActive = (device: string): boolean => lstatSync(device, { throwIfNoEntry: false }) !== undefined;
+
+export const STRIPE_KEYS = ['lvm.stripes', 'lvm.stripes.size'];
+
+/** For `lvcreate`. */
+export function stripeOptions(pool: PoolSpec, volume?: VolumeSpec): string[] {
+  const stripes = settingOf(pool, volume, 'lvm.stripes');
+  return stripes === '' ? [] : ['--stripes', stripes, ...sizeOption('--stripesize', settingOf(pool, volume, 'lvm.stripes.size'))];
+}
+
+/** Empty for no size. LVM accepts whole sectors only. */
+export function sizeOption(option: string, size = ''): string[] {
+  const bytes = Math.ceil(parseByteSize(size) / 512) * 512;
+  return bytes > 0 ? [option, `${bytes}b`] : [];
+}
+
+/** Numeric fields of a report; sizes in bytes. */
+export const figures = async (program: 'lvs' | 'vgs', fields: string, name: string): Promise<number[]> =>
+  (await lvm(program, '--noheadings', '--nosuffix', '--units', 'b', '--separator', ',', '-o', fields, name)).split(',').map(Number);
+
+/** Of a thin pool or a thin volume. */
+export async function thinSpace(name: string): Promise<{ readonly used: number; readonly total: number }> {
+  const [total = 0, percent = 0] = await figures('lvs', 'lv_size,data_percent', name);
+  return { used: Math.round((total * percent) / 100), total };
+}

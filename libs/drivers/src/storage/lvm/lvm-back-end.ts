@@ -3,21 +3,36 @@ import { rmdir, truncate } from 'node:fs/promises';
 import { isAbsolute, join, relative } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
-import { anything, isBool, isSize, isUint32, oneOf, optional } from '@incus/api/value-checks.js';
+import { anything, isBool, isSize, isUint32, optional } from '@incus/api/value-checks.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
 import { run, runOk } from '../../host/process.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
-import { createLoopFile, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
+import { createLoopFile, hasLoopFile, isBlockDevice, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
 import { removeDiskPlaces, TreesWithDisks } from '../disk-trees.js';
 import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
-import type { Rules } from '../volume-config.js';
+import { requireUnchanged, type Rules } from '../volume-config.js';
 import { disksOf, makeFolders, STAGING } from '../volume-layout.js';
-import { FILE_SYSTEMS } from './file-systems.js';
-import { deviceOf, groupOf, isActive, isThin, listVolumesOf, lvm, pathOfName, tagsOf, thinPoolOf } from './logical-volumes.js';
+import { FILE_SYSTEM_RULES } from '../file-systems.js';
+import {
+  deviceOf,
+  figures,
+  groupOf,
+  isActive,
+  isThin,
+  listVolumesOf,
+  lvm,
+  pathOfName,
+  sizeOption,
+  STRIPE_KEYS,
+  stripeOptions,
+  tagsOf,
+  thinPoolOf,
+  thinSpace,
+} from './logical-volumes.js';
 import { LvmDisks } from './lvm-disks.js';
 import { LvmTrees } from './lvm-trees.js';
 
@@ -25,6 +40,7 @@ type Config = Readonly<Record<string, string>>;
 
 export const LVM_POOL_RULES: Rules = {
   size: optional(isSize),
+  'lvm.metadata_size': optional(isSize),
   'lvm.thinpool_metadata_size': optional(isSize),
   'lvm.thinpool_name': anything,
   'lvm.use_thinpool': optional(isBool),
@@ -33,8 +49,7 @@ export const LVM_POOL_RULES: Rules = {
 };
 
 export const LVM_VOLUME_RULES: Rules = {
-  'block.filesystem': optional(oneOf(...FILE_SYSTEMS)),
-  'block.mount_options': anything,
+  ...FILE_SYSTEM_RULES,
   'lvm.stripes': optional(isUint32),
   'lvm.stripes.size': optional(isSize),
 };
@@ -83,20 +98,20 @@ export class LvmBackEnd implements TreeBackEnd {
       return pool.config;
     }
     if ((await tagsOf(group)) !== undefined) throw invalid(`A volume group already exists called ${quote(group)}`);
-    if (!isOnLoopFile(pool) && lstatSync(source, { throwIfNoEntry: false })?.isBlockDevice() !== true)
-      throw invalid('Custom loop file locations are not supported');
+    if (!isOnLoopFile(pool) && !isBlockDevice(source)) throw invalid('Custom loop file locations are not supported');
     const device = isOnLoopFile(pool) ? await attachNew(pool, undo) : source;
     if (!isOnLoopFile(pool) && isTrue(pool.config['source.wipe'])) await wipeDisk(device);
-    await lvm('vgcreate', '--addtag', USED, '--addtag', ownerOf(pool), group, device);
+    const metadata = sizeOption('--metadatasize', pool.config['lvm.metadata_size']);
+    await lvm('vgcreate', ...metadata, '--addtag', USED, '--addtag', ownerOf(pool), group, device);
     undo.add('remove the volume group', async () => void (await lvm('vgremove', '--force', '--yes', group)));
     await makeThinPool(pool);
     return isOnLoopFile(pool) ? pool.config : { ...pool.config, 'source.wipe': '', source: group };
   }
 
   async update(pool: PoolSpec, before: Config): Promise<void> {
-    const changed = (key: string): boolean => (pool.config[key] ?? '') !== (before[key] ?? '');
-    for (const key of ['lvm.use_thinpool', 'lvm.thinpool_metadata_size', 'lvm.vg_name', 'lvm.thinpool_name'])
-      if (changed(key)) throw invalid(`${key} cannot be changed`);
+    const fixed = isThin(pool) ? STRIPE_KEYS.map((key) => `volume.${key}`) : ['lvm.thinpool_name'];
+    requireUnchanged(before, pool.config, ['lvm.use_thinpool', 'lvm.metadata_size', 'lvm.thinpool_metadata_size', ...fixed]);
+    await rename({ ...pool, config: before }, pool);
     const size = parseByteSize(pool.config['size'] ?? '');
     if (size <= parseByteSize(before['size'] ?? '')) return;
     if (!isOnLoopFile(pool)) throw new Fault('internal', 'Cannot resize non-loopback pools');
@@ -155,9 +170,12 @@ export class LvmBackEnd implements TreeBackEnd {
     const group = groupOf(pool);
     if (await this.isMade(pool)) {
       await unmountPlace(pool.path);
-      const others = (await listVolumesOf(group)).filter(({ name }) => !(isThin(pool) && name === thinPoolOf(pool)));
+      const volumes = await listVolumesOf(group);
+      const others = volumes.filter(({ name }) => !(isThin(pool) && name === thinPoolOf(pool)));
       const isShared = isTrue(pool.config['lvm.vg.force_reuse']) || others.length > 0;
-      if (isThin(pool)) await lvm('lvremove', '--force', `${group}/${thinPoolOf(pool)}`);
+      // Removing a thin pool removes the volumes in it.
+      const isUnused = others.length < volumes.length && others.every(({ thinPool }) => thinPool !== thinPoolOf(pool));
+      if (isUnused) await lvm('lvremove', '--force', `${group}/${thinPoolOf(pool)}`);
       // Somebody else may keep volumes in the group.
       if (isShared) await lvm('vgchange', '--deltag', USED, '--deltag', ownerOf(pool), group);
       else await lvm('vgremove', '--force', '--yes', group);
@@ -173,28 +191,34 @@ export class LvmBackEnd implements TreeBackEnd {
   }
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
-    const figures = async (program: string, fields: string, name: string): Promise<number[]> =>
-      (await lvm(program, '--noheadings', '--nosuffix', '--units', 'b', '--separator', ',', '-o', fields, name)).split(',').map(Number);
     const inodes = { used: 0, total: 0 };
     if (!isThin(pool)) {
       const [total = 0, free = 0] = await figures('vgs', 'vg_size,vg_free', groupOf(pool));
       return { space: { used: total - free, total }, inodes };
     }
-    const [total = 0, percent = 0] = await figures('lvs', 'lv_size,data_percent', `${groupOf(pool)}/${thinPoolOf(pool)}`);
-    return { space: { used: Math.round((total * percent) / 100), total }, inodes };
+    return { space: await thinSpace(`${groupOf(pool)}/${thinPoolOf(pool)}`), inodes };
   }
 }
+
+/** Renames volume group and thin pool. A name that is gone was renamed already, or the rename that is being undone had failed. */
+async function rename(before: PoolSpec, pool: PoolSpec): Promise<void> {
+  const group = groupOf(pool);
+  if (groupOf(before) !== group && (await hasGroup(groupOf(before)))) await lvm('vgrename', '--', groupOf(before), group);
+  if (thinPoolOf(before) !== thinPoolOf(pool) && (await listVolumesOf(group)).some(({ name }) => name === thinPoolOf(before)))
+    await lvm('lvrename', '--', group, thinPoolOf(before), thinPoolOf(pool));
+}
+
+const hasGroup = async (group: string): Promise<boolean> =>
+  (await lvm('vgs', '--noheadings', '-o', 'vg_name')).split(/\s+/).includes(group);
 
 async function makeThinPool(pool: PoolSpec): Promise<void> {
   if (!isThin(pool)) return;
   const { config } = pool;
-  const bytes = isOnLoopFile(pool) ? 0 : parseByteSize(config['size'] ?? '');
-  const metadataBytes = parseByteSize(config['lvm.thinpool_metadata_size'] ?? '');
-  const stripes = config['volume.lvm.stripes'] ?? '';
+  const size = isOnLoopFile(pool) ? [] : sizeOption('--size', config['size']);
   const options = [
-    ...(bytes > 0 ? ['--size', `${bytes}b`] : ['--extents', '100%FREE']),
-    ...(metadataBytes > 0 ? ['--poolmetadatasize', `${metadataBytes}b`] : []),
-    ...(stripes === '' ? [] : ['--stripes', stripes]),
+    ...(size.length > 0 ? size : ['--extents', '100%FREE']),
+    ...sizeOption('--poolmetadatasize', config['lvm.thinpool_metadata_size']),
+    ...stripeOptions(pool),
     // Writers learn at once that the pool is full, instead of waiting for a minute.
     ...['--errorwhenfull', 'y'],
   ];
@@ -205,6 +229,8 @@ async function makeThinPool(pool: PoolSpec): Promise<void> {
 async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
   const group = groupOf(pool);
   if (group !== sourceOf(pool)) throw invalid('Invalid combination of source and lvm.vg_name properties');
+  if ((pool.config['lvm.metadata_size'] ?? '') !== '')
+    throw invalid('Cannot specify lvm.metadata_size when using an existing volume group');
   const tags = await tagsOf(group);
   if (tags === undefined) throw invalid(`The requested volume group ${quote(group)} does not exist`);
   const volumes = await listVolumesOf(group);

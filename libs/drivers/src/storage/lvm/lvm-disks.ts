@@ -5,7 +5,8 @@ import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
 import { copyDisk } from '../disk-content.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
 import type { VolumeSpec } from '../driver.js';
-import { deviceOf, isActive, isThin, lvm } from './logical-volumes.js';
+import { storedAt } from '../volume-layout.js';
+import { deviceOf, isActive, isThin, lvm, STRIPE_KEYS, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
 
 /** Writing zeros over a large disk takes its time. */
@@ -13,6 +14,8 @@ const ERASE_MS = 24 * 3600 * 1000;
 
 /** Disks of one pool as logical volumes without a file system of ours. */
 export class LvmDisks extends LvmTrees implements DiskTrees {
+  readonly fixedKeys = STRIPE_KEYS;
+
   async resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void> {
     const whole = Math.ceil(bytes / EXTENT_BYTES) * EXTENT_BYTES;
     if (!existsSync(path)) {
@@ -27,15 +30,19 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
     await this.erase(path, before);
   }
 
-  /** Nobody counts what a volume has for itself. */
-  usedBytes(): Promise<undefined> {
-    return Promise.resolve(undefined);
+  async usedBytes(path: string): Promise<number | undefined> {
+    if (path.includes('-snapshots/')) return undefined;
+    return isThin(this.pool) ? (await thinSpace(this.nameOf(path))).used : bytesOf(deviceOf(this.pool, path));
   }
 
-  override async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+  override cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
+    return this.clone(image, path, signal, volume);
+  }
+
+  override async clone(from: string, path: string, signal: AbortSignal, volume = storedAt(this.pool, from)): Promise<void> {
     signal.throwIfAborted();
     await this.reach(from);
-    if (!this.clonesAtOnce) return copyDisk(realpathSync(deviceOf(this.pool, from)), diskAt(this, path), signal);
+    if (!this.clonesAtOnce) return copyDisk(realpathSync(deviceOf(this.pool, from)), diskAt(this, path, volume), signal);
     await this.snapshot(from, path);
     await this.reach(path);
   }
@@ -44,7 +51,8 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
     if (isLinked(path)) return;
     const device = deviceOf(this.pool, path);
     if (!isActive(device)) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
-    linkDevice(path, device);
+    // The device node keeps its name when the volume group is renamed.
+    linkDevice(path, realpathSync(device));
   }
 
   protected override hide(path: string): Promise<void> {

@@ -1,21 +1,46 @@
-import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
 import { run, runOk } from '../../host/process.js';
 import type { CopySource, VolumeSpec } from '../driver.js';
-import { isMountPoint, makePlace, unmountPlace } from '../mounted-places.js';
+import {
+  clearRoot,
+  copyImage,
+  deviceBytesOf,
+  fileSystemOf,
+  format,
+  formatOfDevice,
+  mountDevice,
+  mountOptionsOf,
+  remountDevice,
+  renumber,
+  resizeFileSystem,
+  typeOf,
+  usedBytesAt,
+} from '../file-systems.js';
+import { isMountPoint, makePlace, mountedType, unmountPlace } from '../mounted-places.js';
 import type { TreeLimits } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
 import type { FileTrees } from '../trees.js';
-import { type PlacedPool, sourcePath, STAGING } from '../volume-layout.js';
-import { FILE_SYSTEMS, format, growFileSystem, mountDevice, renumber, shrinkFileSystem, typeOf } from './file-systems.js';
-import { deviceOf, groupOf, isActive, isThin, listVolumesOf, lvm, pathOfName, thinPoolOf, volumeNameOf } from './logical-volumes.js';
+import { requireUnchanged } from '../volume-config.js';
+import { type PlacedPool, sourcePath, STAGING, storedAt } from '../volume-layout.js';
+import {
+  deviceOf,
+  groupOf,
+  isActive,
+  isThin,
+  listVolumesOf,
+  lvm,
+  pathOfName,
+  STRIPE_KEYS,
+  stripeOptions,
+  thinPoolOf,
+  volumeNameOf,
+} from './logical-volumes.js';
 
-/** What a volume holds when nobody says, in bytes: 10 GiB. */
-const DEFAULT_BYTES = 10 * 1024 ** 3;
 /** Logical volumes are a whole number of these, as long as nobody chooses other extents. */
 export const EXTENT_BYTES = 4 * 1024 ** 2;
 /** Room for a file system around the disk of a virtual machine. */
@@ -44,6 +69,15 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return this.make(path);
   }
 
+  formatOf(path: string): Promise<VolumeSpec['config']> {
+    return formatOfDevice(this.pool, deviceOf(this.pool, path));
+  }
+
+  async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    if (before !== undefined) requireUnchanged(before.config, volume.config, ['block.filesystem', ...STRIPE_KEYS]);
+    await remountDevice(deviceOf(this.pool, path), path, mountOptionsOf(this.pool, before), mountOptionsOf(this.pool, volume));
+  }
+
   async copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     const from = sourcePath(source);
     if (source.pool.path === this.pool.path) return this.clone(from, path, signal);
@@ -55,19 +89,22 @@ export class LvmTrees implements FileTrees, TreeLimits {
     signal.throwIfAborted();
     await this.reach(from);
     if (!this.clonesAtOnce) {
-      await this.makeSized(path, bytesOf(deviceOf(this.pool, from)));
+      const device = deviceOf(this.pool, from);
+      await this.makeSized(path, bytesOf(device), storedAt(this.pool, from), await typeOf(device));
       return this.copier.copy(from, path, { signal });
     }
     await this.snapshot(from, path);
-    await renumber(deviceOf(this.pool, path));
+    if ((await mountedType(from)) === 'btrfs') await renumber(deviceOf(this.pool, path));
     await this.reach(path);
   }
 
-  /** @param volume Of a virtual machine: its few files need no room for those of a container. */
+  /** Copies the files for another file system, and for a virtual machine, which needs less room for them. */
   async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
-    if (volume === undefined) return this.clone(image, path, signal);
+    const type = fileSystemOf(this.pool, volume);
+    if (this.clonesAtOnce && volume?.type !== 'virtual-machine' && (await mountedType(image)) === type)
+      return this.clone(image, path, signal);
     await this.make(path, volume);
-    await this.copier.copy(image, path, { signal });
+    await copyImage(this.copier, image, path, deviceBytesOf(this.pool, volume), signal);
   }
 
   async freeze(source: CopySource, path: string): Promise<boolean> {
@@ -90,12 +127,12 @@ export class LvmTrees implements FileTrees, TreeLimits {
     await this.seal(path);
   }
 
-  async reach(path: string): Promise<void> {
+  async reach(path: string, volume = storedAt(this.pool, path)): Promise<void> {
     if (await isMountPoint(path)) return;
     const device = deviceOf(this.pool, path);
     if (!isActive(device)) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
     makePlace(path);
-    await mountDevice(device, path, this.pool.config['volume.block.mount_options'] || 'discard');
+    await mountDevice(device, path, mountOptionsOf(this.pool, volume));
   }
 
   /** Takes off what {@link reach} has put at a path and below. */
@@ -103,23 +140,30 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return unmountPlace(path);
   }
 
-  async move(from: string, to: string): Promise<void> {
+  async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     if (this.isFolder(from)) return this.moveFolder(from, to);
     // What is written to a full thin pool is lost unless somebody asks.
     if (from.startsWith(join(this.pool.path, STAGING))) await this.sync(from);
     await this.hide(from);
-    await lvm('lvrename', groupOf(this.pool), volumeNameOf(this.pool, from), volumeNameOf(this.pool, to));
+    try {
+      await lvm('lvrename', groupOf(this.pool), volumeNameOf(this.pool, from), volumeNameOf(this.pool, to));
+    } catch (error) {
+      await this.reach(from);
+      throw error;
+    }
     rmdirSync(from);
     makePlace(to);
-    if (!to.includes('-snapshots/')) await this.reach(to);
+    if (!to.includes('-snapshots/')) await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
   }
 
   async discard(path: string): Promise<void> {
     if (!existsSync(path)) return;
     await this.hide(path);
-    if (isActive(deviceOf(this.pool, path)) || (await this.exists(path))) {
-      await this.freeSnapshots(path);
+    await this.freeSnapshots(path);
+    try {
       await lvm('lvremove', '--force', this.nameOf(path));
+    } catch (error) {
+      if (await this.exists(path)) throw error;
     }
     // What was no volume yet is a folder with files.
     if (readdirSync(path).length === 0) rmdirSync(path);
@@ -130,18 +174,13 @@ export class LvmTrees implements FileTrees, TreeLimits {
     if (bytes === undefined) return;
     const device = deviceOf(this.pool, path);
     const [before, wanted] = [bytesOf(device), this.bytesFor(bytes, volume)];
-    if (wanted > before) {
-      await lvm('lvextend', '--size', `${wanted}b`, this.nameOf(path));
-      await growFileSystem(device, path);
-    } else if (wanted < before && path.startsWith(join(this.pool.path, STAGING)) && (await typeOf(device)) === 'xfs') {
-      await this.remake(path, wanted, volume);
-    } else if (wanted < before) {
-      try {
-        await shrinkFileSystem(device, path, wanted);
-        await lvm('lvreduce', '--force', '--yes', '--size', `${wanted}b`, this.nameOf(path));
-      } finally {
-        await this.reach(path);
-      }
+    if (wanted < before && path.startsWith(join(this.pool.path, STAGING)) && (await typeOf(device)) === 'xfs')
+      return this.remake(path, wanted, volume);
+    const program = wanted > before ? 'lvextend' : 'lvreduce';
+    try {
+      await resizeFileSystem(device, path, wanted, () => lvm(program, '--force', '--yes', '--size', `${wanted}b`, this.nameOf(path)));
+    } finally {
+      await this.reach(path);
     }
   }
 
@@ -149,9 +188,9 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return Promise.resolve(bytesOf(deviceOf(this.pool, path)));
   }
 
-  /** Nobody counts what a volume has for itself. */
-  exclusiveBytes(): Promise<undefined> {
-    return Promise.resolve(undefined);
+  /** LVM does not count shared blocks: this is what the file system uses. */
+  async exclusiveBytes(path: string): Promise<number | undefined> {
+    return path.includes('-snapshots/') ? undefined : usedBytesAt(path);
   }
 
   protected async permit(path: string, permission: 'r' | 'rw'): Promise<void> {
@@ -164,36 +203,25 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   protected bytesFor(bytes: number, volume: VolumeSpec | undefined): number {
-    const wanted = bytes || parseByteSize(this.pool.config['volume.size'] ?? '') || DEFAULT_BYTES;
+    const wanted = bytes || deviceBytesOf(this.pool);
     return Math.ceil((wanted * (volume?.type === 'virtual-machine' ? OVERHEAD : 1)) / EXTENT_BYTES) * EXTENT_BYTES;
   }
 
-  protected setting(key: string, volume: VolumeSpec | undefined): string {
-    return volume?.config[key] || this.pool.config[`volume.${key}`] || '';
-  }
-
-  private async makeSized(path: string, bytes: number, volume?: VolumeSpec): Promise<void> {
+  private async makeSized(path: string, bytes: number, volume?: VolumeSpec, type = fileSystemOf(this.pool, volume)): Promise<void> {
     await this.allocate(path, bytes, volume);
-    const wanted = this.setting('block.filesystem', volume);
-    await format(deviceOf(this.pool, path), FILE_SYSTEMS.find((name) => name === wanted) ?? 'ext4', isThin(this.pool));
+    await format(deviceOf(this.pool, path), type, isThin(this.pool));
     await this.reach(path);
-    const lostFound = join(path, 'lost+found');
-    if (existsSync(lostFound)) rmdirSync(lostFound);
-    chmodSync(path, 0o700);
+    clearRoot(path);
   }
 
   /** Makes the logical volume of a path. In a thin pool it reads as zeros. */
   protected async allocate(path: string, bytes: number, volume?: VolumeSpec): Promise<void> {
     const group = groupOf(this.pool);
-    const stripes = this.setting('lvm.stripes', volume);
-    const stripeBytes = parseByteSize(this.setting('lvm.stripes.size', volume));
+    if (isThin(this.pool) && String(stripeOptions(this.pool, volume)) !== String(stripeOptions(this.pool)))
+      throw new Fault('invalid', 'lvm.stripes cannot be used with thin pool volumes. Create the pool with volume.lvm.stripes');
     const size = isThin(this.pool)
       ? ['--thin', '--virtualsize', `${bytes}b`, `${group}/${thinPoolOf(this.pool)}`]
-      : [
-          ...['--size', `${bytes}b`, ...(stripes === '' ? [] : ['--stripes', stripes])],
-          ...(stripes === '' || stripeBytes === 0 ? [] : ['--stripesize', `${stripeBytes}b`]),
-          group,
-        ];
+      : ['--size', `${bytes}b`, ...stripeOptions(this.pool, volume), group];
     makePlace(path);
     await lvm('lvcreate', '--name', volumeNameOf(this.pool, path), '--yes', '--wipesignatures', 'y', ...size);
   }
@@ -214,7 +242,9 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   protected async snapshot(from: string, path: string): Promise<void> {
     makePlace(path);
-    await lvm('lvcreate', '--snapshot', '--setactivationskip', 'n', '--name', volumeNameOf(this.pool, path), this.nameOf(from));
+    // Snapshots are activated when they are read.
+    const skip = path.includes('-snapshots/') ? 'y' : 'n';
+    await lvm('lvcreate', '--snapshot', '--setactivationskip', skip, '--name', volumeNameOf(this.pool, path), this.nameOf(from));
   }
 
   protected async sync(path: string): Promise<void> {

@@ -1,16 +1,19 @@
 import { Fault, invalid } from '@incus/base/fault.js';
 import { MessageReader, MessageWriter } from './protobuf.js';
-import { type TransferMethod, type TransferType, WITH_HOLES } from './volume-transfer.js';
+import { isStream, type TransferMethod, type TransferType, WITH_HOLES } from './volume-transfer.js';
 
 /** What both sides of a migration say to each other on its control connection, as the contract has it. */
 
-/** Numbers of `MigrationFSType`, which calls the third BLOCK_AND_RSYNC. Others (ZFS, RBD, …) are no methods of ours. */
-const METHODS: Readonly<Record<TransferMethod, number>> = { rsync: 0, btrfs: 1, disk: 4 };
+/** Numbers of `MigrationFSType`, which calls the last BLOCK_AND_RSYNC. Others (RBD, …) are no methods of ours. */
+const METHODS: Readonly<Record<TransferMethod, number>> = { rsync: 0, btrfs: 1, zfs: 2, disk: 4 };
 /** `CRIUType` NONE: the instance runs, and is copied without its processes. */
 export const CRIU_NONE = 2;
 
 const RSYNC_FEATURES = ['xattrs', 'delete', 'compress', 'bidirectional'];
 const BTRFS_FEATURES = ['migration_header', 'header_subvolumes', 'header_subvolume_uuids'];
+export const ZFS_FEATURES = ['compress', 'migration_header', 'header_zvols'];
+/** With these features the target of a refresh can say which snapshots it has. */
+const REFRESH_FEATURES = { btrfs: 'header_subvolume_uuids', zfs: 'migration_header' };
 
 /** Our own field, which stock servers ignore. */
 const HOLES_FIELD = 1000;
@@ -44,6 +47,7 @@ export interface MigrationHeader {
   readonly refresh?: boolean | undefined;
   readonly rsyncFeatures?: readonly string[] | undefined;
   readonly btrfsFeatures?: readonly string[] | undefined;
+  readonly zfsFeatures?: readonly string[] | undefined;
   readonly volumeSize?: number | undefined;
   readonly indexHeaderVersion: number;
   /** Disks may be sent {@link WITH_HOLES}. */
@@ -51,18 +55,19 @@ export interface MigrationHeader {
 }
 
 /** What every kind of pool can, for volumes of one kind. */
-const fallbackOf = (types: readonly TransferType[]): TransferType | undefined => types.find(({ method }) => method !== 'btrfs');
+const fallbackOf = (types: readonly TransferType[]): TransferType | undefined => types.find(({ method }) => !isStream(method));
 
 /** What is said about types: the preferred one, and the one to fall back to. */
 export function typesInHeader(
   types: readonly TransferType[],
-): Pick<MigrationHeader, 'fs' | 'rsyncFeatures' | 'btrfsFeatures' | 'hasHoles'> {
+): Pick<MigrationHeader, 'fs' | 'rsyncFeatures' | 'btrfsFeatures' | 'zfsFeatures' | 'hasHoles'> {
   const [preferred] = types;
   if (preferred === undefined) throw new Fault('internal', 'No source migration types available');
   return {
     fs: METHODS[preferred.method],
     rsyncFeatures: fallbackOf(types)?.features,
     btrfsFeatures: preferred.method === 'btrfs' ? preferred.features : undefined,
+    zfsFeatures: preferred.method === 'zfs' ? preferred.features : undefined,
     hasHoles: fallbackOf(types)?.features.includes(WITH_HOLES) === true ? true : undefined,
   };
 }
@@ -77,12 +82,12 @@ export function matchTypes(offer: MigrationHeader, own: readonly TransferType[])
   const isOther = offer.fs === METHODS[fallback === 'disk' ? 'rsync' : 'disk'];
   const matched = own.flatMap((type): TransferType[] => {
     if (isOther || (type.method !== fallback && METHODS[type.method] !== offer.fs)) return [];
-    const told = (type.method === 'btrfs' ? offer.btrfsFeatures : offer.rsyncFeatures) ?? [];
+    const told = (isStream(type.method) ? offer[`${type.method}Features`] : offer.rsyncFeatures) ?? [];
     // Stock servers say what their rsync can, and use none of it for the files beside a disk.
     const features = type.method !== 'disk' ? told : offer.hasHoles === true ? [...told, WITH_HOLES] : [];
     const common = type.features.filter((feature) => features.includes(feature));
     // A difference to what is there cannot be told without knowing what that is.
-    if (offer.refresh === true && type.method === 'btrfs' && !common.includes('header_subvolume_uuids')) return [];
+    if (offer.refresh === true && isStream(type.method) && !common.includes(REFRESH_FEATURES[type.method])) return [];
     return [{ method: type.method, features: common }];
   });
   const [first, ...others] = matched;
@@ -108,6 +113,7 @@ export function encodeHeader(header: MigrationHeader): Buffer {
     .integer(7, header.predump)
     .bytes(8, features(RSYNC_FEATURES, header.rsyncFeatures))
     .integer(9, header.refresh)
+    .bytes(10, features(ZFS_FEATURES, header.zfsFeatures))
     .integer(11, header.volumeSize)
     .bytes(12, features(BTRFS_FEATURES, header.btrfsFeatures))
     .integer(13, header.indexHeaderVersion)
@@ -133,6 +139,7 @@ export function decodeHeader(bytes: Buffer): MigrationHeader {
     predump: reader.flag(7),
     rsyncFeatures: features(RSYNC_FEATURES, 8),
     refresh: reader.flag(9),
+    zfsFeatures: features(ZFS_FEATURES, 10),
     volumeSize: reader.integer(11),
     btrfsFeatures: features(BTRFS_FEATURES, 12),
     indexHeaderVersion: reader.integer(13) ?? 0,

@@ -93,7 +93,7 @@ export class TreeTransfer {
         await this.snapshots.swap(pool, volume, staged);
         undo.add('restore the previous content', () => this.snapshots.undoRestore(pool, volume));
       } else {
-        await trees.move(staged, freeVolumePath(pool, volume));
+        await trees.move(staged, freeVolumePath(pool, volume), volume);
         undo.add('remove the volume', () => trees.discard(volumePath(pool, volume)));
       }
       if (arrived.size === 0) return;
@@ -144,7 +144,7 @@ export class TreeTransfer {
   }
 }
 
-async function presentVolume(pool: PoolSpec, volume: VolumeRef): Promise<string> {
+export async function presentVolume(pool: PoolSpec, volume: VolumeRef): Promise<string> {
   const path = volumePath(pool, volume);
   if (!(await isDirectory(path))) throw notFound('The volume to refresh is not there');
   return path;
@@ -153,16 +153,21 @@ async function presentVolume(pool: PoolSpec, volume: VolumeRef): Promise<string>
 /** In the volume of a virtual machine, the link to the settings of its firmware. It is only read. */
 const SETTINGS_LINK = 'qemu.nvram';
 
+/** As {@link checkLayout}, for a tree that can be written to. */
+export async function checkReceived(path: string, volume: Pick<VolumeRef, 'type'>): Promise<void> {
+  // The index says the same, and the daemon believes only that.
+  if (volume.type !== 'custom') await rm(join(path, 'backup.yaml'), { force: true, recursive: true });
+  await checkLayout(path, volume);
+}
+
 /**
  * What lies beside the root of an instance is read by the daemon, as root: it must be what it is called, and no link to something
  * of the host.
  * @throws Fault `invalid`
  */
-export async function checkReceived(path: string, volume: Pick<VolumeRef, 'type'>): Promise<void> {
+export async function checkLayout(path: string, volume: Pick<VolumeRef, 'type'>): Promise<void> {
   if (volume.type === 'custom') return;
   const what = volume.type === 'container' ? 'container' : 'virtual machine';
-  // The index says the same, and the daemon believes only that.
-  await rm(join(path, 'backup.yaml'), { force: true, recursive: true });
   const kinds = new Map((await readdir(path, { withFileTypes: true })).map((entry) => [entry.name, entry]));
   if (volume.type === 'container' && kinds.get('rootfs')?.isDirectory() !== true)
     throw invalid('What was sent is no container: it has no rootfs');

@@ -5,7 +5,9 @@ import type { Channel } from './channel.js';
  * How volumes travel: file by file or, when they are disks, byte by byte, which every kind of pool can; or as the streams of
  * pools of one kind.
  */
-export type TransferMethod = 'rsync' | 'disk' | 'btrfs';
+export type TransferMethod = 'rsync' | 'disk' | 'btrfs' | 'zfs';
+
+export const isStream = (method: TransferMethod): method is 'btrfs' | 'zfs' => method === 'btrfs' || method === 'zfs';
 
 export interface TransferType {
   readonly method: TransferMethod;
@@ -33,6 +35,8 @@ interface TransferOrder {
 export interface SendOrder extends TransferOrder {
   /** The receiver has the volume as it once was. */
   readonly refresh: boolean;
+  /** No snapshots were offered, so a refresh sends none. */
+  readonly volumeOnly?: boolean;
   /** Files may change and vanish meanwhile. */
   readonly allowInconsistent: boolean;
   /** Of the volume's own disk only the size is sent: its instance runs, and sends the content itself. */
@@ -64,6 +68,24 @@ export interface TransferableVolumes {
 }
 
 export const isTransferable = (driver: StorageDriver): driver is StorageDriver & TransferableVolumes => 'sendOver' in driver;
+
+export interface TransferScope {
+  /** This side has the volume and is refreshed. */
+  readonly refresh: boolean;
+  /** The source has snapshots, and they are part of the transfer. */
+  readonly withSnapshots: boolean;
+}
+
+/** Leaves out the streams that cannot do this transfer. A refresh without snapshots has no base for a difference. */
+export async function suitableTypes(
+  { driver, spec }: { readonly driver: StorageDriver; readonly spec: PoolSpec },
+  volume: VolumeRef,
+  types: readonly TransferType[],
+  { refresh, withSnapshots }: TransferScope,
+): Promise<readonly TransferType[]> {
+  const canStream = withSnapshots ? ((await driver.canStreamSnapshots?.(spec, volume)) ?? true) : !refresh;
+  return types.filter(({ method }) => !isStream(method) || (canStream && (!refresh || method === 'zfs')));
+}
 
 /** What an rsync of ours can; `compress` unless the pool forbids it. */
 export function rsyncType(pool: PoolSpec): TransferType {

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { PoolSpec } from '../driver.js';
 import { disksOf } from '../volume-layout.js';
-import { isBuried, keptAs, pathOf } from './datasets.js';
+import { isBuried, isGuestDisk, keptAs, pathOf } from './datasets.js';
 import { findOwn } from './own-snapshots.js';
 
 const pool: PoolSpec = { name: 'fast', driver: 'zfs', config: { 'zfs.pool_name': 'tank/incus' }, path: '/pools/fast' };
@@ -49,4 +49,19 @@ test('snapshots that other servers would not find', () => {
     ['container', 'web', 'aside', true],
     ['custom', 'default_v', 'restored', false],
   ]);
+});
+
+test.each([
+  ['containers/web@snapshot-one', '-', false],
+  ['images/abc_ext4', '-', false],
+  ['images/abc.block', '-', true],
+  ['virtual-machines-snapshots/web.block/one', '-', true],
+  ['deleted/former/custom.default_data.block', '-', true],
+  ['custom/default_labelled', 'filesystem', false],
+  ['custom/default_stored', '-', false],
+  ['custom/default_unknown', '-', true],
+])('the ZFS volume %s with content type %s is the disk of a guest: %s', (name, contentType, isDisk) => {
+  const storedVolume: PoolSpec['storedVolume'] = (ref) =>
+    ref.diskName === 'default_stored' ? { ...ref, content: 'filesystem', config: {} } : undefined;
+  expect(isGuestDisk({ ...pool, storedVolume }, { name: `tank/incus/${name}`, isZvol: true, contentType })).toBe(isDisk);
 });

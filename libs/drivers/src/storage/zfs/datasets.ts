@@ -1,8 +1,9 @@
+import { randomBytes } from 'node:crypto';
 import { join, relative, sep } from 'node:path';
 import { invariant } from '@incus/base/invariant.js';
 import { run, runOk } from '../../host/process.js';
 import type { PoolSpec } from '../driver.js';
-import { FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
+import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../volume-layout.js';
 
 /** Names of datasets as the stock daemon makes them, and the few questions that are asked about them. */
 
@@ -17,7 +18,7 @@ export function isBuried(pool: PoolSpec, dataset: string): boolean {
   return name !== undefined && rest.length === 0 && isVolumeFolder(folder);
 }
 
-const SNAPSHOT = 'snapshot-';
+export const SNAPSHOT = 'snapshot-';
 /** The snapshot of an unpacked image that containers are clones of. */
 export const IMAGE_SNAPSHOT = 'readonly';
 /** Snapshots made for one copy; they go with it. */
@@ -25,6 +26,15 @@ export const COPY_SNAPSHOT = 'copy-';
 
 /** Snapshots of the stock daemon that a clone stands in for, because their files had to change. */
 export const KEPT_SNAPSHOT = 'kept-';
+
+/** Says whether a ZFS volume holds a `filesystem` or is a disk. */
+export const CONTENT_TYPE = 'incus:content_type';
+
+export const randomName = (): string => randomBytes(8).toString('hex');
+export const snapshotName = (snapshot: string): string => `${SNAPSHOT}${snapshot}`;
+/** The parts of `DATASET@LABEL`. */
+export const datasetPart = (name: string): string => name.split('@')[0] ?? '';
+export const labelPart = (name: string): string => name.split('@')[1] ?? '';
 
 /** Copying, removing and sending a volume of some terabytes takes hours; what hangs must still end some day. */
 const LONG_MS = 24 * 3600 * 1000;
@@ -65,27 +75,53 @@ export function keptAs(pool: PlacedPool, path: string): Kept {
 /** One line of what ZFS lists. */
 export interface Dataset {
   readonly name: string;
-  /** A block device, or a snapshot of one: a disk that the stock daemon made. */
-  readonly isDisk: boolean;
+  /** A block device, or a snapshot of one. */
+  readonly isZvol: boolean;
+  /** See {@link CONTENT_TYPE}. */
+  readonly contentType: string;
+  readonly isZoned: boolean;
+  /** A snapshot keeps it when it is sent. */
+  readonly guid: string;
   readonly origin: string;
   readonly clones: readonly string[];
 }
 
-/** Everything below a dataset, itself included. Empty when there is none. */
+/** Everything below a dataset, itself included: parents first, snapshots oldest first. Empty when there is none. */
 export async function listBelow(dataset: string, types = 'all'): Promise<Dataset[]> {
-  const { exitCode, stdout } = await run(['zfs', 'list', '-H', '-r', '-t', types, '-o', 'name,type,origin,clones', '--', dataset], {
+  const fields = `name,type,origin,clones,${CONTENT_TYPE},zoned,guid`;
+  const { exitCode, stdout } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset], {
     outputBytesMax: 64 * 1024 * 1024,
   });
   if (exitCode !== 0) return [];
   const rows = lines(stdout).map((line) => line.split('\t'));
-  const disks = new Set(rows.filter(([, type]) => type === 'volume').map(([name]) => name));
-  return rows.map(([name = '', , origin = '-', clones = '']) => {
-    const isDisk = disks.has(name.split('@')[0]);
-    return { name, isDisk, origin, clones: clones.split(',').filter((clone) => clone !== '' && clone !== '-') };
+  const zvols = new Set(rows.filter(([, type]) => type === 'volume').map(([name]) => name));
+  return rows.map(([name = '', , origin = '-', clones = '', contentType = '-', zoned, guid = '']) => {
+    const isZvol = zvols.has(name.split('@')[0]);
+    return {
+      name,
+      isZvol,
+      contentType,
+      isZoned: zoned === 'on',
+      guid,
+      origin,
+      clones: clones.split(',').filter((clone) => clone !== '' && clone !== '-'),
+    };
   });
 }
 
-const lines = (text: string): string[] => text.split('\n').filter((line) => line !== '');
+/** Whether a dataset is the disk of a guest. Other ZFS volumes hold a file system that the host mounts (`zfs.block_mode`). */
+export function isGuestDisk(pool: PoolSpec, { name, isZvol, contentType }: Pick<Dataset, 'name' | 'isZvol' | 'contentType'>): boolean {
+  if (!isZvol) return false;
+  const [folder = '', volume = ''] = datasetPart(name)
+    .slice(rootOf(pool).length + 1)
+    .split('/');
+  if (!folder.startsWith(FOLDERS.custom))
+    return contentType !== 'filesystem' && (folder === DELETED ? datasetPart(name) : volume).endsWith(DISK);
+  // Stock servers do not set the property on copies.
+  return (storedAt(pool, join(pool.path, FOLDERS.custom, volume))?.content ?? contentType) !== 'filesystem';
+}
+
+export const lines = (text: string): string[] => text.split('\n').filter((line) => line !== '');
 
 /** The first of these names that exists. */
 export async function firstOf(...names: readonly string[]): Promise<string | undefined> {
@@ -96,7 +132,7 @@ export async function firstOf(...names: readonly string[]): Promise<string | und
 }
 
 export async function property(dataset: string, key: string): Promise<string> {
-  return (await zfs('get', '-H', '-p', '-o', 'value', key, dataset)).trim();
+  return (await zfs('get', '-H', '-p', '-o', 'value', '--', key, dataset)).trim();
 }
 
 /** The path that a tree or snapshot belongs to; undefined for what is no volume's. The other direction of {@link keptAs}. */

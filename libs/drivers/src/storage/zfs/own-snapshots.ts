@@ -20,9 +20,9 @@ export const ownSnapshots = async (root: string): Promise<OwnSnapshot[]> => find
 
 export function findOwn(root: string, datasets: readonly Pick<Dataset, 'name' | 'origin'>[]): OwnSnapshot[] {
   return datasets.flatMap(({ name, origin }) => {
-    const [folder = '', diskName = '', snapshot] = name.slice(root.length + 1).split('/');
+    const [folder = '', diskName = '', snapshot, child] = name.slice(root.length + 1).split('/');
     const type = (Object.keys(FOLDERS) as VolumeType[]).find((one) => folder === `${FOLDERS[one]}-snapshots`);
-    if (type === undefined || snapshot === undefined) return [];
+    if (type === undefined || snapshot === undefined || child !== undefined) return [];
     const volume = `${root}/${FOLDERS[type]}/${diskName}`;
     return {
       // Disks of virtual machines lie beside their files.

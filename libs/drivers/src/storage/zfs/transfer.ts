@@ -1,38 +1,51 @@
-import { pipeline } from 'node:stream/promises';
-import { Fault } from '@incus/base/fault.js';
-import { type RunningProcess, start } from '../../host/process.js';
-import { lastWords } from '../transport/pump.js';
-import { zfs } from './datasets.js';
+import { dirname } from 'node:path';
+import { type Command, pipeStream } from '../transport/stream-programs.js';
+import { CONTENT_TYPE, COPY_SNAPSHOT, datasetPart, labelPart, listBelow, SNAPSHOT, zfs } from './datasets.js';
+
+export const sendCommand = (snapshot: string, base: string | undefined, flags: readonly string[] = []): Command => [
+  ...(['zfs', 'send'] as const),
+  ...flags,
+  ...(base === undefined ? [] : [flags.includes('-R') ? '-I' : '-i', base]),
+  snapshot,
+];
+
+/** Properties in a stream that would act on the host. */
+const IGNORED = ['mountpoint', 'sharenfs', 'sharesmb', 'zoned', 'volmode', 'snapdev', CONTENT_TYPE].flatMap((key) => ['-x', key]);
+
+/** @param origin The stream is the difference to this snapshot, and `target` becomes its clone. */
+export const receiveCommand = (target: string, origin?: string): Command => [
+  ...(['zfs', 'receive', '-u', '-F'] as const),
+  ...IGNORED,
+  ...(origin === undefined ? [] : ['-o', `origin=${origin}`]),
+  target,
+];
 
 /**
- * Makes a dataset of all that is in a snapshot, which shares nothing with it. The parent of the new dataset is there.
- * On failure nothing is left of it.
- * @param base A snapshot that it goes on sharing blocks with. @param options For the new one.
+ * Copies a dataset up to a snapshot, with its children. The copy is no clone, even if the source is one. On failure part of it may be
+ * left.
+ * @param labels Earlier snapshots to keep. Children also keep those that their container took.
+ * @param base A snapshot that the copy goes on sharing blocks with.
  */
 export async function transferDataset(
   snapshot: string,
   target: string,
   signal: AbortSignal,
-  { base, options }: { readonly base: string | undefined; readonly options: readonly string[] },
+  { labels = [], base }: { readonly labels?: readonly string[]; readonly base?: string | undefined },
 ): Promise<void> {
-  signal.throwIfAborted();
-  const sender = await start(['zfs', 'send', ...(base === undefined ? [] : ['-i', base]), snapshot]);
-  // Encrypted or compressed as the target's own: it takes nothing over but the files.
-  const receiver = await start(['zfs', 'receive', '-u', ...options, ...(base === undefined ? [] : ['-o', `origin=${base}`]), target]);
-  const [sent, received] = [lastWords(sender), lastWords(receiver)];
-  receiver.stdout.resume();
-  const stop = (): void => [sender, receiver].forEach((program: RunningProcess) => program.kill('SIGKILL'));
-  signal.addEventListener('abort', stop, { once: true });
-  try {
-    // A side that ends early closes the stream: its status and its words say why.
-    await pipeline(sender.stdout, receiver.stdin).catch(() => receiver.stdin.destroy());
-    const [sendStatus, receiveStatus] = await Promise.all([sender.exited, receiver.exited]);
-    signal.throwIfAborted();
-    if (receiveStatus !== 0) throw new Fault('internal', `Failed ZFS receive: exit status ${receiveStatus} (${received()})`);
-    if (sendStatus !== 0) throw new Fault('internal', `Failed ZFS send: exit status ${sendStatus} (${sent()})`);
-  } finally {
-    stop();
-    signal.removeEventListener('abort', stop);
+  const [source, last] = [datasetPart(snapshot), labelPart(snapshot)];
+  const all = (await listBelow(source, 'snapshot')).map(({ name }) => name);
+  const children = all.filter((name) => name !== snapshot && labelPart(name) === last).map(datasetPart);
+  await zfs('create', '-p', dirname(target));
+  for (const dataset of [source, ...children]) {
+    const isChild = dataset !== source;
+    const isKept = (label: string): boolean =>
+      labels.includes(label) || (isChild && !label.startsWith(SNAPSHOT) && !label.startsWith(COPY_SNAPSHOT));
+    const own = all.filter((name) => datasetPart(name) === dataset).map(labelPart);
+    let previous = isChild ? undefined : base;
+    for (const label of [...own.slice(0, own.indexOf(last)).filter(isKept), last]) {
+      const receive = receiveCommand(target + dataset.slice(source.length), previous === base ? base : undefined);
+      await pipeStream(sendCommand(`${dataset}@${label}`, previous, isChild ? ['-L', '-p'] : ['-L']), receive, signal);
+      previous = `${dataset}@${label}`;
+    }
   }
-  await zfs('destroy', `${target}@${snapshot.split('@')[1]}`);
 }

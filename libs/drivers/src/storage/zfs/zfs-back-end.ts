@@ -1,25 +1,53 @@
-import { lstatSync, rmSync } from 'node:fs';
+import { existsSync, lstatSync, rmSync } from 'node:fs';
 import { rmdir, truncate } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
+import { dirname, isAbsolute, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { anything, type Check, isBool, isSize, optional } from '@incus/api/value-checks.js';
-import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
+import { numberOf } from '../../host/block-device.js';
 import { run, runOk } from '../../host/process.js';
-import type { PoolResources, PoolSpec, SnapshotRef } from '../driver.js';
-import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
+import type { PoolResources, PoolSpec, SnapshotRef, VolumeSpec } from '../driver.js';
+import {
+  createLoopFile,
+  daemonFolder,
+  hasLoopFile,
+  isBlockDevice,
+  isOnLoopFile,
+  loopFile,
+  newLoopSize,
+  sourceOf,
+  wipeDisk,
+} from '../loop-file.js';
 import { removeDiskPlaces, TreesWithDisks } from '../disk-trees.js';
+import { FILE_SYSTEM_RULES, fileSystemOf } from '../file-systems.js';
+import type { ImageVariant } from '../image-cache.js';
 import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
-import type { Rules } from '../volume-config.js';
-import { disksOf, makeFolders, STAGING } from '../volume-layout.js';
-import { COPY_SNAPSHOT, type Dataset, DELETED, firstOf, isBuried, listBelow, pathOf, property, rootOf, zfs } from './datasets.js';
+import { requireUnchanged, type Rules } from '../volume-config.js';
+import { disksOf, FOLDERS, makeFolders, STAGING } from '../volume-layout.js';
+import {
+  COPY_SNAPSHOT,
+  type Dataset,
+  DELETED,
+  firstOf,
+  isBuried,
+  isGuestDisk,
+  listBelow,
+  pathOf,
+  property,
+  rootOf,
+  zfs,
+} from './datasets.js';
+import { setZoned, zonedBelow } from './delegation.js';
 import { bringBackSnapshots, ownSnapshots } from './own-snapshots.js';
 import { ZfsDisks } from './zfs-disks.js';
+import { isBlockMode, ZfsFiles } from './zfs-files.js';
 import { ZfsLimits } from './zfs-limits.js';
-import { ZfsTrees } from './zfs-trees.js';
+import type { ZfsTrees } from './zfs-trees.js';
+import { deviceOf } from './zvols.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -34,14 +62,6 @@ const isBlockSize: Check = (value) => {
     : 'Value should be between 512B and 16MiB, and be power of 2';
 };
 
-/** What the stock daemon can do and this one not yet, unless it is turned off. @throws Fault `not-implemented` */
-const unbuilt =
-  (feature: string): Check =>
-  (value) => {
-    if (isTrue(value)) throw notImplemented(feature);
-    return isBool(value);
-  };
-
 export const ZFS_POOL_RULES: Rules = {
   size: optional(isSize),
   'zfs.clone_copy': optional((value) => (value === 'rebase' ? undefined : isBool(value))),
@@ -50,9 +70,10 @@ export const ZFS_POOL_RULES: Rules = {
 };
 
 export const ZFS_VOLUME_RULES: Rules = {
-  'zfs.block_mode': optional(unbuilt('volumes with a file system of their own on ZFS (zfs.block_mode)')),
+  ...FILE_SYSTEM_RULES,
+  'zfs.block_mode': optional(isBool),
   'zfs.blocksize': optional(isSize, isBlockSize),
-  'zfs.delegate': optional(unbuilt('ZFS datasets that containers manage themselves (zfs.delegate)')),
+  'zfs.delegate': optional(isBool),
   'zfs.remove_snapshots': optional(isBool),
   'zfs.reserve_space': optional(isBool),
   'zfs.use_refquota': optional(isBool),
@@ -64,6 +85,16 @@ const OWNER = 'incus-ts:pool';
 const SETTINGS = ['relatime=on', 'mountpoint=legacy', 'setuid=on', 'exec=on', 'devices=on', 'acltype=posixacl', 'xattr=sa'];
 /** How disks can be put together: `source=mirror=/dev/sdb,/dev/sdc`. */
 const ARRANGEMENTS = ['stripe', 'mirror', 'raidz1', 'raidz2'];
+
+export interface ZfsPool extends MountedTrees {
+  readonly spec: PoolSpec;
+  readonly trees: TreesWithDisks;
+  readonly files: ZfsFiles;
+  readonly disks: ZfsDisks;
+}
+
+/** The pools that are mounted in this process, by path. */
+export const mountedPools = new Map<string, ZfsPool>();
 
 /** Pools on ZFS: a loop file of our own, disks, or a zpool or dataset that is there. */
 export class ZfsBackEnd implements TreeBackEnd {
@@ -77,13 +108,18 @@ export class ZfsBackEnd implements TreeBackEnd {
     private readonly copier: Copier,
   ) {}
 
+  imageVariant(pool: PoolSpec, volume: VolumeSpec): ImageVariant | undefined {
+    const name = fileSystemOf(pool, volume);
+    return isBlockMode(volume) ? { name, config: { 'zfs.block_mode': 'true', 'block.filesystem': name } } : undefined;
+  }
+
   fill(pool: PoolSpec): Config {
     const { devices } = sourcesOf(pool);
     const initial = { 'volatile.initial_source': sourceOf(pool) };
     if (isOnLoopFile(pool)) return { ...initial, source: loopFile(pool), size: newLoopSize(pool), 'zfs.pool_name': rootOf(pool) };
     const [first = ''] = devices;
     if (devices.length === 1 && !isAbsolute(first)) return { ...initial, size: '', 'zfs.pool_name': pool.config['zfs.pool_name'] || first };
-    if (devices.some((device) => lstatOf(device)?.isBlockDevice() !== true)) throw invalid('Custom loop file locations are not supported');
+    if (devices.some((device) => !isBlockDevice(device))) throw invalid('Custom loop file locations are not supported');
     return { ...initial, size: '', 'zfs.pool_name': rootOf(pool) };
   }
 
@@ -112,6 +148,7 @@ export class ZfsBackEnd implements TreeBackEnd {
   }
 
   async update(pool: PoolSpec, before: Config): Promise<void> {
+    requireUnchanged(before, pool.config, ['zfs.pool_name']);
     const { size = '' } = pool.config;
     if (parseByteSize(size) <= parseByteSize(before['size'] ?? '')) return;
     if (!isOnLoopFile(pool)) throw new Fault('internal', 'Cannot resize non-loopback pools');
@@ -125,17 +162,23 @@ export class ZfsBackEnd implements TreeBackEnd {
     // One that comes from the stock daemon has no label yet.
     if ((await property(root, OWNER)) !== pool.name) await zfs('set', `${OWNER}=${pool.name}`, root);
     makeFolders(pool);
-    const [files, disks] = [new ZfsTrees(pool, this.copier), new ZfsDisks(disksOf(pool), this.copier)];
-    files.remember(found.filter(({ isDisk }) => !isDisk));
-    disks.remember(found.filter(({ isDisk }) => isDisk));
+    const files = new ZfsFiles(pool, this.copier, (other) => mountedPools.get(other.path)?.files);
+    const disks = new ZfsDisks(disksOf(pool), this.copier);
+    const guestDisks = new Set(found.filter((dataset) => isGuestDisk(pool, dataset)));
+    files.remember(found.filter((dataset) => !guestDisks.has(dataset)));
+    // The name of a removed ZFS volume does not say what it was.
+    disks.remember(found.filter((dataset) => guestDisks.has(dataset) || (dataset.isZvol && isBuried(pool, dataset.name))));
+    if (canDelegate(this.version)) await files.delegate(unzonedParents(pool, found));
     const gone = await clear(pool, found, files);
-    const present = found.filter(({ name }) => !gone.has(name));
-    const diskPlaces = present.flatMap(({ name, isDisk }) => (isDisk ? (pathOf(disksOf(pool), name) ?? []) : []));
+    const present = found.filter((dataset) => !gone.has(dataset.name) && !guestDisks.has(dataset));
+    const diskPlaces = [...guestDisks].flatMap(({ name }) => pathOf(disksOf(pool), name) ?? []);
     const trees = new TreesWithDisks(pool, files, disks, new ZfsLimits(pool, files));
+    mountedPools.set(pool.path, { spec: pool, trees, limits: trees, files, disks });
     return (await trees.arrange(filePlaces(pool, present, files), diskPlaces)) ? this.mount(pool) : { trees, limits: trees };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {
+    mountedPools.delete(pool.path);
     await unmountPlace(pool.path);
     const root = rootOf(pool);
     if (isFalse(pool.config['zfs.export']) || root.includes('/')) return;
@@ -146,8 +189,12 @@ export class ZfsBackEnd implements TreeBackEnd {
   async disown(pool: PoolSpec): Promise<void> {
     await unmountPlace(pool.path);
     const root = rootOf(pool);
+    if ((await firstOf(root)) === undefined) return;
+    for (const folder of SNAPSHOT_FOLDERS) await mountedPools.get(pool.path)?.files.hide(join(pool.path, folder));
+    // Stock servers set the mount point before they mount, which a zoned dataset refuses.
+    await setZoned(await zonedBelow(root), false);
     await bringBackSnapshots(root);
-    if ((await firstOf(root)) !== undefined) await zfs('inherit', OWNER, root);
+    await zfs('inherit', OWNER, root);
   }
 
   async boundSnapshots(pool: PoolSpec): Promise<SnapshotRef[]> {
@@ -169,6 +216,7 @@ export class ZfsBackEnd implements TreeBackEnd {
       if (others.length > 0) throw new Fault('conflict', `ZFS pool has leftover datasets: ${others.map(({ name }) => name).join(', ')}`);
       await (root.includes('/') ? zfs('destroy', '-r', root) : runOk(['zpool', 'destroy', root]));
     }
+    mountedPools.delete(pool.path);
     await removeDiskPlaces(pool);
     await removePlace(pool.path);
     if (isOnLoopFile(pool)) rmSync(loopFile(pool), { force: true });
@@ -185,14 +233,27 @@ export class ZfsBackEnd implements TreeBackEnd {
   }
 }
 
+const SNAPSHOT_FOLDERS = Object.values(FOLDERS).map((folder) => `${folder}-snapshots`);
+
+/** @param version Of the kernel module. */
+export const canDelegate = (version: string): boolean => !/^(0\.|2\.[01]\.)/.test(version);
+
+/** Delegated volumes with children that are not zoned, as a stock server leaves them. */
+function unzonedParents(pool: PoolSpec, found: readonly Dataset[]): string[] {
+  const parents = new Set(found.map(({ name }) => dirname(name)));
+  return found.filter(({ name, isZoned }) => !isZoned && parents.has(name) && pathOf(pool, name) !== undefined).map(({ name }) => name);
+}
+
 /** Datasets with files, by their paths. Snapshots are mounted when somebody asks for them. */
 function filePlaces(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees): Map<string, Mountable | undefined> {
   const places = new Map<string, Mountable | undefined>();
-  for (const { name, isDisk } of found) {
-    const path = isDisk ? undefined : pathOf(pool, name);
+  for (const { name, isZvol } of found) {
+    const path = pathOf(pool, name);
     if (path === undefined) continue;
     const isSnapshot = path.includes('-snapshots/');
-    places.set(path, isSnapshot ? undefined : { isMountedAs: ({ source }) => source === name, mount: () => trees.mount(path) });
+    const isMountedAs: Mountable['isMountedAs'] = ({ source, device }) =>
+      isZvol ? existsSync(deviceOf(name)) && device === numberOf(deviceOf(name)) : source === name;
+    places.set(path, isSnapshot ? undefined : { isMountedAs, mount: () => trees.mount(path) });
   }
   return places;
 }
@@ -203,7 +264,8 @@ async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees)
   const deleted = `${join(rootOf(pool), DELETED)}/`;
   for (const { name, clones } of found) {
     if (name.startsWith(`${deleted}${STAGING.slice(1)}/`) && !name.includes('@')) {
-      await unmountPlace(join(pool.path, STAGING));
+      // Snapshots in block mode are mounted through staged clones.
+      for (const folder of [STAGING, ...SNAPSHOT_FOLDERS]) await unmountPlace(join(pool.path, folder));
       await trees.destroy(name);
       gone.add(name);
     } else if (name.includes(`@${COPY_SNAPSHOT}`) && clones.length === 0 && !name.startsWith(deleted)) {

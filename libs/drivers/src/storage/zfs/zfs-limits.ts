@@ -1,11 +1,14 @@
 import { isTrue } from '@incus/api/go-text.js';
-import { Fault } from '@incus/base/fault.js';
+import { parseByteSize } from '@incus/api/units.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import { run } from '../../host/process.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
+import { mountOptionsOf, remountDevice } from '../file-systems.js';
 import type { TreeLimits } from '../tree.driver.js';
-import { tooSmall } from '../volume-config.js';
-import { property } from './datasets.js';
-import type { ZfsTrees } from './zfs-trees.js';
+import { isChanged, requireUnchanged, settingOf, tooSmall } from '../volume-config.js';
+import { storedAt } from '../volume-layout.js';
+import { property, zfs } from './datasets.js';
+import { isBlockMode, type ZfsFiles } from './zfs-files.js';
 
 const NONE = '0';
 
@@ -13,10 +16,26 @@ const NONE = '0';
 export class ZfsLimits implements TreeLimits {
   constructor(
     private readonly pool: PoolSpec,
-    private readonly trees: Pick<ZfsTrees, 'find'>,
+    private readonly trees: ZfsFiles,
   ) {}
 
+  async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    if (before !== undefined && isBlockMode(before) !== isBlockMode(volume)) throw invalid('zfs.block_mode cannot be changed');
+    const device = await this.trees.deviceAt(path);
+    if (device !== undefined) {
+      if (before !== undefined) requireUnchanged(before.config, volume.config, ['block.filesystem', 'zfs.blocksize']);
+      return remountDevice(device, path, mountOptionsOf(this.pool, before), mountOptionsOf(this.pool, volume));
+    }
+    const changed = (key: string): boolean => before !== undefined && isChanged(before.config, volume.config, key);
+    if (changed('zfs.use_refquota') || changed('zfs.reserve_space')) await this.limit(path, await this.limitOf(path), volume);
+    const blockBytes = parseByteSize(settingOf(this.pool, volume, 'zfs.blocksize'));
+    if (blockBytes > 0) await zfs('set', `recordsize=${blockBytes}`, this.trees.find(path));
+    else if (changed('zfs.blocksize')) await zfs('inherit', 'recordsize', this.trees.find(path));
+  }
+
   async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
+    const device = await this.trees.deviceAt(path);
+    if (device !== undefined) return bytes === undefined ? undefined : this.trees.resize(path, device, bytes);
     const size = String(bytes ?? 'none');
     const [prefix, other] = this.isSet('zfs.use_refquota', volume) ? ['ref', ''] : ['', 'ref'];
     const reserved = this.isSet('zfs.reserve_space', volume) ? size : 'none';
@@ -29,15 +48,18 @@ export class ZfsLimits implements TreeLimits {
   }
 
   async limitOf(path: string): Promise<number | undefined> {
-    const limits = (await property(this.trees.find(path), 'quota,refquota')).split('\n').filter((value) => value !== NONE && value !== '-');
+    const limits = (await property(this.trees.find(path), 'quota,refquota,volsize'))
+      .split('\n')
+      .filter((value) => value !== NONE && value !== '-');
     return limits[0] === undefined ? undefined : Number(limits[0]);
   }
 
   async exclusiveBytes(path: string): Promise<number | undefined> {
-    return Number(await property(this.trees.find(path), 'used'));
+    const isWithoutSnapshots = !path.includes('-snapshots/') && this.isSet('zfs.use_refquota', storedAt(this.pool, path));
+    return Number(await property(this.trees.find(path), isWithoutSnapshots ? 'referenced' : 'used'));
   }
 
   private isSet(key: string, volume: VolumeSpec | undefined): boolean {
-    return isTrue(volume?.config[key] || this.pool.config[`volume.${key}`]);
+    return isTrue(settingOf(this.pool, volume, key));
   }
 }

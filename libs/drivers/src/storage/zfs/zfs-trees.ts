@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -9,26 +8,31 @@ import { invariant } from '@incus/base/invariant.js';
 import { mountFileSystem } from '../../host/mount.js';
 import { run } from '../../host/process.js';
 import type { CopySource, VolumeSpec } from '../driver.js';
-import { isMountPoint, makePlace, unmountPlace } from '../mounted-places.js';
+import { isMountPoint, makePlace, removePlace, unmountPlace } from '../mounted-places.js';
 import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
 import type { FileTrees } from '../trees.js';
-import { FOLDERS, FORMER, type PlacedPool, sourcePath } from '../volume-layout.js';
+import { settingOf } from '../volume-config.js';
+import { FOLDERS, FORMER, type PlacedPool, sourcePath, storedAt } from '../volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
+  datasetPart,
   DELETED,
   firstOf,
   IMAGE_SNAPSHOT,
   isBuried,
   KEPT_SNAPSHOT,
   keptAs,
+  labelPart,
   listBelow,
   pathOf,
   property,
+  randomName,
   rootOf,
   zfs,
 } from './datasets.js';
+import { cloneChildren, renameZoned, setZoned } from './delegation.js';
 import { transferDataset } from './transfer.js';
 
 /** As the stock daemon has them: nobody but the daemon mounts volumes. */
@@ -41,8 +45,8 @@ const MOUNTING = ['-o', 'mountpoint=legacy', '-o', 'canmount=noauto'];
  */
 export class ZfsTrees implements FileTrees {
   readonly clonesAtOnce = true;
-  /** For datasets that are made. */
-  protected readonly options: readonly string[] = MOUNTING;
+  /** Whether any dataset may be zoned or have children. Other pools save a command per step. */
+  private hasDelegated = false;
   /** Whether anything is kept only for its clones. */
   private hasBuried = false;
 
@@ -52,39 +56,56 @@ export class ZfsTrees implements FileTrees {
   constructor(
     protected readonly pool: PlacedPool,
     protected readonly copier: Copier,
+    /** Finds the trees of another ZFS pool. */
+    private readonly treesOf: (pool: PlacedPool) => ZfsTrees | undefined = () => undefined,
   ) {}
 
   /** Takes note of what is in the pool when it is mounted. */
   remember(datasets: readonly Dataset[]): void {
-    for (const { name } of datasets) {
+    for (const { name, isZoned } of datasets) {
+      this.hasDelegated ||= isZoned;
       const path = pathOf(this.pool, name);
       if (path?.includes('-snapshots/') === true && !name.includes('@')) this.own.add(path);
-      this.hasBuried ||= name.startsWith(`${join(rootOf(this.pool), DELETED)}/`);
+      this.hasBuried ||= isBuried(this.pool, datasetPart(name));
     }
   }
 
+  /** Marks datasets as managed by containers. */
+  async delegate(datasets: readonly string[]): Promise<void> {
+    this.hasDelegated ||= datasets.length > 0;
+    await setZoned(datasets, true);
+  }
+
+  async hasChildren(path: string): Promise<boolean> {
+    return this.hasDelegated && (await listBelow(datasetPart(this.find(path)), 'filesystem,volume')).length > 1;
+  }
+
+  /** Whether a snapshot in this folder is a dataset of its own. */
+  hasOwnSnapshots(folder: string): boolean {
+    return [...this.own].some((path) => path.startsWith(`${folder}/`));
+  }
+
   async make(path: string, volume?: VolumeSpec): Promise<void> {
-    const blockSize = parseByteSize(this.setting('zfs.blocksize', volume));
+    const blockSize = parseByteSize(settingOf(this.pool, volume, 'zfs.blocksize'));
     const options = blockSize > 0 ? ['-o', `recordsize=${blockSize}`] : [];
-    await zfs('create', '-p', ...this.options, ...options, this.datasetOf(path));
+    await zfs('create', '-p', ...MOUNTING, ...options, this.datasetOf(path));
     await this.mount(path);
     chmodSync(path, 0o700);
   }
 
-  makeApart(path: string): Promise<void> {
-    return this.make(path);
+  makeApart(path: string, volume?: VolumeSpec): Promise<void> {
+    return this.make(path, volume);
   }
 
   async copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     const from = sourcePath(source);
     signal.throwIfAborted();
     if (source.pool.path === this.pool.path) return this.clone(from, path, signal);
-    if (source.pool.driver !== this.pool.driver) {
+    const other = source.pool.driver === this.pool.driver ? this.treesOf(source.pool) : undefined;
+    if (other === undefined) {
       await this.make(path, volume);
       return this.copier.copy(from, path, { signal });
     }
-    const other = new ZfsTrees(source.pool, this.copier);
-    other.remember(await listBelow(rootOf(source.pool)));
     await other.withSnapshot(from, (snapshot) => this.receive(snapshot, path, signal));
   }
 
@@ -99,9 +120,13 @@ export class ZfsTrees implements FileTrees {
     });
   }
 
-  async cloneImage(image: string, path: string): Promise<void> {
+  async cloneImage(image: string, path: string, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
     const snapshot = `${this.datasetOf(image)}@${IMAGE_SNAPSHOT}`;
-    if ((await firstOf(snapshot)) === undefined) await this.takeOnce(snapshot);
+    if ((await firstOf(snapshot)) === undefined) {
+      await this.flush(image);
+      await this.takeOnce(snapshot);
+    }
     await this.cloneSnapshot(snapshot, path);
   }
 
@@ -109,7 +134,8 @@ export class ZfsTrees implements FileTrees {
     const target = keptAs(this.pool, path);
     const isOwn = source.pool.path === this.pool.path && !('snapshot' in source.from);
     if (!isOwn || target.kind !== 'snapshot' || !target.native.startsWith(`${this.datasetOf(sourcePath(source))}@`)) return false;
-    await zfs('snapshot', target.native);
+    await this.flush(sourcePath(source));
+    await zfs('snapshot', '-r', target.native);
     makePlace(path);
     return true;
   }
@@ -126,10 +152,10 @@ export class ZfsTrees implements FileTrees {
     const kept = keptAs(this.pool, path);
     invariant(kept.kind === 'snapshot', 'only snapshots are rewritten');
     await this.hide(path);
-    if (!this.own.has(path)) await zfs('clone', '-p', ...this.options, kept.native, kept.own);
+    if (!this.own.has(path)) await this.cloneDataset(kept.native, kept.own);
     this.own.add(path);
     await zfs('set', 'readonly=off', kept.own);
-    await this.mount(path);
+    await this.mountNew(path);
     await work(path);
     await this.hide(path);
     await zfs('set', 'readonly=on', kept.own);
@@ -142,17 +168,46 @@ export class ZfsTrees implements FileTrees {
   }
 
   /** Mounts what belongs to a path, which is made where it is missing. */
-  async mount(path: string): Promise<void> {
+  mount(path: string, volume?: VolumeSpec): Promise<void> {
+    return this.mountDataset(this.find(path), path, volume);
+  }
+
+  /** As {@link mount}, for a dataset that was just cloned or received. */
+  mountNew(path: string): Promise<void> {
+    return this.mount(path);
+  }
+
+  async mountDataset(name: string, path: string, _volume?: VolumeSpec): Promise<void> {
     makePlace(path);
-    await mountFileSystem(this.find(path), path, 'zfs');
+    await mountFileSystem(name, path, 'zfs');
+  }
+
+  /** Options for the clones and copies of a dataset. */
+  optionsFor(_source: string): Promise<readonly string[]> {
+    return Promise.resolve(MOUNTING);
+  }
+
+  /** Before a snapshot: writes out what ZFS has not seen yet. */
+  protected flush(_path: string): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** Gives a received dataset our properties, and mounts it. */
+  async adopt(path: string): Promise<void> {
+    const dataset = this.datasetOf(path);
+    const found = await listBelow(dataset, 'filesystem,volume');
+    this.remember(found);
+    await zfs('set', ...(await this.optionsFor(dataset)).filter((option) => option !== '-o'), dataset);
+    if (found.length > 1) await this.delegate([dataset]);
+    await this.mountNew(path);
   }
 
   /** Takes off what {@link mount} has put at a path and below. */
-  protected hide(path: string): Promise<void> {
+  hide(path: string): Promise<void> {
     return unmountPlace(path);
   }
 
-  async move(from: string, to: string): Promise<void> {
+  async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     const [source, target] = [keptAs(this.pool, from), keptAs(this.pool, to)];
     if (source.kind === 'snapshots' && target.kind === 'snapshots') return this.moveSnapshots(from, to);
     const dataset = this.find(from);
@@ -161,12 +216,17 @@ export class ZfsTrees implements FileTrees {
     if (source.kind === 'tree') await this.unmountSnapshots(from);
     const name =
       target.kind === 'snapshot' ? (isNative ? `${dataset.split('@')[0]}@${target.native.split('@')[1]}` : target.own) : this.datasetOf(to);
-    await (isNative ? zfs('rename', dataset, name) : zfs('rename', '-p', dataset, name));
+    try {
+      await (isNative ? zfs('rename', '-r', dataset, name) : this.rename(dataset, name));
+    } catch (error) {
+      if (source.kind === 'tree') await this.mount(from);
+      throw error;
+    }
     if (this.own.delete(from) || (target.kind === 'snapshot' && !isNative)) this.own.add(to);
     rmdirSync(from);
     makePlace(to);
     // Snapshots are mounted when somebody asks for them.
-    if (target.kind === 'tree') await this.mount(to);
+    if (target.kind === 'tree') await this.mount(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
     if (dirname(from) === join(this.pool.path, FORMER)) await this.dropDoubles(to);
   }
 
@@ -214,21 +274,23 @@ export class ZfsTrees implements FileTrees {
   }
 
   private async destroySnapshot(snapshot: string): Promise<void> {
-    const result = await patiently(['zfs', 'destroy', snapshot]);
-    if (result === undefined) return;
+    const result = await patiently(['zfs', 'destroy', '-r', snapshot]);
+    // The snapshots of a refresh that is undone go with the new content.
+    if (result === undefined || result.includes('could not find any snapshots')) return;
     if (!result.includes('dependent clones')) throw new Fault('internal', `Failed to remove snapshot "${snapshot}": ${result}`);
     const aside = `${snapshot.split('@')[0]}@deleted-${randomName()}`;
-    await zfs('rename', snapshot, aside);
+    await zfs('rename', '-r', snapshot, aside);
     // It goes with the last of its clones.
-    await zfs('destroy', '-d', aside);
+    await zfs('destroy', '-r', '-d', aside);
   }
 
   private async bury(dataset: string): Promise<void> {
-    const kind = basename(dirname(dataset));
+    const [first = '', kind = '', name = ''] = dataset.slice(rootOf(this.pool).length + 1).split('/');
     // A former content is called by its volume. What lies among those is taken for a restore that did not end.
-    const folder = kind === FORMER.slice(1) ? (basename(dataset).split('.')[0] ?? '') : kind;
+    const called = first !== DELETED ? first : kind === FORMER.slice(1) ? name : kind;
+    const folder = Object.values(FOLDERS).find((one) => called.startsWith(one)) ?? FOLDERS.custom;
     const grave = join(rootOf(this.pool), DELETED, folder, randomName());
-    await zfs('rename', '-p', dataset, grave);
+    await this.rename(dataset, grave);
     this.hasBuried = true;
     for (const { name } of await listBelow(grave, 'snapshot')) await zfs('destroy', '-d', name);
   }
@@ -236,7 +298,7 @@ export class ZfsTrees implements FileTrees {
   /** Removes what was kept for clones that are gone, and what that was a clone of. */
   async unearth(buried: string): Promise<void> {
     const below = await listBelow(buried);
-    if (below.length === 0 || below.some(({ clones }) => clones.length > 0)) return;
+    if (below.length === 0 || below.some(({ clones }) => clones.some((clone) => !clone.startsWith(`${buried}/`)))) return;
     await this.destroy(buried);
   }
 
@@ -245,26 +307,33 @@ export class ZfsTrees implements FileTrees {
     return kept.kind === 'tree' ? kept.dataset : kept.own;
   }
 
-  protected setting(key: string, volume: VolumeSpec | undefined): string {
-    return volume?.config[key] || this.pool.config[`volume.${key}`] || '';
+  private async rename(from: string, to: string): Promise<void> {
+    await (this.hasDelegated ? renameZoned(from, to) : zfs('rename', '-p', from, to));
   }
 
   /** Runs `work` with a snapshot of what lies at a path; one that is made for it goes afterwards, or with its last clone. */
-  private async withSnapshot(path: string, work: (snapshot: string) => Promise<void>): Promise<void> {
+  async withSnapshot(path: string, work: (snapshot: string) => Promise<void>): Promise<void> {
     const dataset = this.find(path);
     if (dataset.includes('@')) return work(dataset);
     const snapshot = `${dataset}@${COPY_SNAPSHOT}${randomName()}`;
-    await zfs('snapshot', snapshot);
+    await this.flush(path);
+    await zfs('snapshot', '-r', snapshot);
     try {
       await work(snapshot);
     } finally {
-      await zfs('destroy', '-d', snapshot);
+      await zfs('destroy', '-r', '-d', snapshot);
     }
   }
 
   private async cloneSnapshot(snapshot: string, path: string): Promise<void> {
-    await zfs('clone', '-p', ...this.options, snapshot, this.datasetOf(path));
-    await this.mount(path);
+    makePlace(path);
+    await this.cloneDataset(snapshot, this.datasetOf(path));
+    await this.mountNew(path);
+  }
+
+  private async cloneDataset(snapshot: string, target: string, ...options: readonly string[]): Promise<void> {
+    await zfs('clone', '-p', ...(await this.optionsFor(snapshot)), ...options, snapshot, target);
+    if (this.hasDelegated) await cloneChildren(snapshot, target);
   }
 
   /** The snapshot of the image that a container was made of. */
@@ -275,9 +344,10 @@ export class ZfsTrees implements FileTrees {
 
   private async receive(snapshot: string, path: string, signal: AbortSignal, base?: string): Promise<void> {
     const dataset = this.datasetOf(path);
-    await zfs('create', '-p', ...MOUNTING, dirname(dataset));
-    await transferDataset(snapshot, dataset, signal, { base, options: ['-x', 'mountpoint', ...this.options.slice(-2)] });
-    await this.mount(path);
+    makePlace(path);
+    await transferDataset(snapshot, dataset, signal, { base });
+    await zfs('destroy', '-r', `${dataset}@${labelPart(snapshot)}`);
+    await this.adopt(path);
   }
 
   /** Two launches may want the first clone of an image at once. */
@@ -295,7 +365,7 @@ export class ZfsTrees implements FileTrees {
   private async moveSnapshots(from: string, to: string): Promise<void> {
     await this.hide(from);
     const [source, target] = [this.datasetOf(from), this.datasetOf(to)];
-    if ([...this.own].some((path) => path.startsWith(`${from}/`))) await zfs('rename', '-p', source, target);
+    if (this.hasOwnSnapshots(from)) await this.rename(source, target);
     for (const path of this.own) {
       if (!path.startsWith(`${from}/`)) continue;
       this.own.delete(path);
@@ -313,12 +383,13 @@ export class ZfsTrees implements FileTrees {
     const volume = this.datasetOf(join(this.pool.path, folder, name.join('.')));
     const places = join(this.pool.path, `${folder}-snapshots`, name.join('.'));
     await this.hide(places);
-    if ((await firstOf(volume)) !== undefined && (await property(volume, 'origin')).startsWith(`${former}@`)) await zfs('promote', volume);
+    await promote(volume, former);
     for (const { name: snapshot } of await listBelow(former, 'snapshot')) {
-      const own = snapshot.split('@snapshot-')[1];
+      const own = snapshot.split(`${former}@snapshot-`)[1];
       if (own === undefined || !existsSync(join(places, own))) continue;
-      const target = this.datasetOf(join(places, own));
-      if ((await firstOf(target)) === undefined) await zfs('clone', '-p', ...this.options, '-o', 'readonly=on', snapshot, target);
+      // A refresh has sent it again.
+      if ((await firstOf(`${volume}@${labelPart(snapshot)}`)) !== undefined) continue;
+      await this.cloneDataset(snapshot, this.datasetOf(join(places, own)), '-o', 'readonly=on');
       this.own.add(join(places, own));
     }
   }
@@ -327,18 +398,20 @@ export class ZfsTrees implements FileTrees {
   private async giveBack(path: string, volume: string): Promise<void> {
     const former = this.formerOf(path);
     if (!existsSync(former)) return;
-    const dataset = this.datasetOf(former);
-    if ((await property(dataset, 'origin')).startsWith(`${volume}@`)) await zfs('promote', dataset);
+    await promote(this.datasetOf(former), volume);
   }
 
-  /** Snapshots that became datasets of their own for a restore that was undone. */
+  /** Snapshots that became datasets of their own for a restore that was undone, and the places of those that a refresh brought. */
   private async dropDoubles(volume: string): Promise<void> {
     const places = join(`${dirname(volume)}-snapshots`, basename(volume));
     if (!existsSync(places)) return;
     for (const name of await readdir(places)) {
       const place = join(places, name);
       const kept = keptAs(this.pool, place);
-      if (!this.own.has(place) || kept.kind !== 'snapshot' || (await firstOf(kept.native)) === undefined) continue;
+      if (kept.kind !== 'snapshot') continue;
+      const isNative = (await firstOf(kept.native)) !== undefined;
+      if (!isNative && !this.own.has(place)) await removePlace(place);
+      if (!isNative || !this.own.has(place)) continue;
       await this.hide(place);
       await this.destroy(kept.own);
       this.own.delete(place);
@@ -346,7 +419,11 @@ export class ZfsTrees implements FileTrees {
   }
 }
 
-const randomName = (): string => randomBytes(8).toString('hex');
+/** A clone of `source` and its children take over the snapshots that they were made of. Safe to repeat. */
+async function promote(clone: string, source: string): Promise<void> {
+  for (const { name, origin } of await listBelow(clone, 'filesystem,volume'))
+    if (datasetPart(origin) === source + name.slice(clone.length)) await zfs('promote', name);
+}
 
 /** How often something that is in use is tried, and how long to wait in between, in milliseconds. */
 const TRIES = 20;

@@ -1,0 +1,65 @@
+import { createRequire } from 'node:module';
+import { dirname } from 'node:path';
+import { getSystemErrorName, promisify } from 'node:util';
+import { Fault } from '@incus/base/fault.js';
+import { datasetPart, labelPart, lines, listBelow, property, zfs } from './datasets.js';
+
+/**
+ * Datasets that containers manage themselves, and the children that they create. A container chooses their mount points, so they stay
+ * `zoned`, which keeps the host from mounting them.
+ */
+
+export async function setZoned(datasets: readonly string[], isZoned: boolean): Promise<void> {
+  if (datasets.length > 0) await zfs('set', '-u', `zoned=${isZoned ? 'on' : 'off'}`, ...datasets);
+}
+
+/** The delegated datasets at and below one. */
+export async function zonedBelow(dataset: string): Promise<string[]> {
+  const rows = lines(await zfs('get', '-H', '-r', '-t', 'filesystem', '-s', 'local', '-o', 'name,value', 'zoned', dataset));
+  return rows.filter((row) => row.endsWith('\ton')).map((row) => row.slice(0, -'\ton'.length));
+}
+
+/** Resolves to an error number. */
+type Rename = (from: string, to: string) => Promise<number>;
+let rename: Rename | undefined;
+
+function bindRename(): Rename {
+  const library = (createRequire(import.meta.url)('koffi') as typeof import('koffi')).load('libzfs_core.so.3');
+  if (library.func('libzfs_core_init', 'int', [])() !== 0) throw new Fault('unavailable', 'Failed to open /dev/zfs');
+  return promisify(library.func('lzc_rename', 'int', ['str', 'str']).async) as Rename;
+}
+
+/** `zfs rename` refuses zoned datasets and their origins, whose mounts it cannot manage. The library renames without touching mounts. */
+export async function renameZoned(from: string, to: string): Promise<void> {
+  await zfs('create', '-p', dirname(to));
+  rename ??= bindRename();
+  const error = await rename(from, to);
+  if (error !== 0) throw new Fault('internal', `Failed to rename dataset "${from}" to "${to}": ${getSystemErrorName(-error)}`);
+}
+
+/** Properties that a clone cannot be given, or that would act on the host. */
+const NOT_COPIED = new Set(['zoned', 'sharenfs', 'sharesmb', 'volsize', 'keylocation', 'pbkdf2iters']);
+
+/** Adds the children that the snapshot's dataset had to its clone `target`, with their properties. Safe to repeat. */
+export async function cloneChildren(snapshot: string, target: string): Promise<void> {
+  const source = datasetPart(snapshot);
+  const children = (await listBelow(source, 'snapshot'))
+    .map(({ name }) => name)
+    .filter((name) => name !== snapshot && labelPart(name) === labelPart(snapshot));
+  if (children.length === 0) return;
+  const cloneOf = (child: string): string => target + datasetPart(child).slice(source.length);
+  await setZoned([target], false);
+  try {
+    // All clones first: they inherit `mountpoint=legacy`, so that none is mounted.
+    for (const child of children) await zfs('clone', '-p', child, cloneOf(child));
+    for (const child of children) {
+      const keys = lines(await zfs('get', '-H', '-s', 'local,received', '-o', 'property', 'all', datasetPart(child)));
+      const settings = [];
+      // One by one: values may contain line breaks.
+      for (const key of keys) if (!NOT_COPIED.has(key)) settings.push(`${key}=${await property(datasetPart(child), key)}`);
+      if (settings.length > 0) await zfs('set', '-u', '--', ...settings, cloneOf(child));
+    }
+  } finally {
+    await setZoned([target], true);
+  }
+}

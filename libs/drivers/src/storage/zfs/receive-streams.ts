@@ -1,0 +1,98 @@
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { invalid } from '@incus/base/fault.js';
+import { diskBytesIn } from '../disk-file.js';
+import type { VolumeSpec } from '../driver.js';
+import { makePlace, removePlace } from '../mounted-places.js';
+import type { Command } from '../transport/stream-programs.js';
+import { checkLayout, checkReceived, presentVolume } from '../transport/tree-transfer.js';
+import { limitTo } from '../tree.driver.js';
+import type { TreeSnapshots } from '../tree-snapshots.js';
+import { isDisk } from '../volume-content.js';
+import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../volume-layout.js';
+import { datasetPart, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
+import { type Part, partsOf, type StreamId } from './send-streams.js';
+import { receiveCommand } from './transfer.js';
+import type { ZfsPool } from './zfs-back-end.js';
+
+export interface ReceivePlan {
+  /** The snapshots that are sent, oldest first. */
+  readonly snapshots: readonly string[];
+  /** Those of them that the volume gains. The others replace the snapshots of their names, or are dropped. */
+  readonly wanted: readonly string[];
+  /** The snapshot that the first stream is the difference to. */
+  readonly base?: string | undefined;
+  readonly refresh: boolean;
+  readonly diskBytesMax?: number | undefined;
+  /** Runs the command with one stream as its input. */
+  readonly feed: (stream: StreamId, command: Command) => Promise<void>;
+}
+
+/**
+ * Makes a volume and its snapshots of untrusted streams, whole or not at all. A refresh is received into a clone of the base, so the
+ * volume is unchanged until everything has arrived.
+ */
+export async function receiveStreams(pool: ZfsPool, restores: TreeSnapshots, volume: VolumeSpec, plan: ReceivePlan): Promise<void> {
+  const { spec, trees } = pool;
+  const target = plan.refresh ? await presentVolume(spec, volume) : freeVolumePath(spec, volume);
+  const staged = stagingPath(spec, 'receive');
+  const pathOf = (snapshot: string): string => snapshotPath(spec, { ...volume, snapshot });
+  const kept = [...new Set([...plan.wanted, ...plan.snapshots.filter((snapshot) => plan.refresh && existsSync(pathOf(snapshot)))])];
+  const [places, parts] = [kept.map(pathOf), partsOf(pool, volume)];
+  const isBareDisk = volume.type === 'custom' && isDisk(volume);
+  try {
+    if (isBareDisk) await trees.make(staged, volume);
+    for (const part of parts) {
+      await receivePart(part, { staged, target }, plan);
+      await checkPart(part, part.trees.find(part.placeOf(staged)), kept);
+      await part.trees.adopt(part.placeOf(staged));
+    }
+    if (volume.type !== 'custom') await checkInstance(pool, staged, volume, kept);
+    if (isDisk(volume) && (await diskBytesIn(staged)) > (plan.diskBytesMax ?? Infinity))
+      throw invalid('The disk is larger than the source announced');
+    if (volume.type !== 'custom' || isBareDisk) closeVolume(staged, volume);
+    if (!isBareDisk) await limitTo(pool, staged, volume);
+    await (plan.refresh ? restores.swap(spec, volume, staged) : trees.move(staged, target, volume));
+  } catch (error) {
+    await trees.discard(staged);
+    throw error;
+  }
+  for (const path of places) for (const place of [path, ...parts.map((part) => part.placeOf(path))]) makePlace(place);
+}
+
+async function receivePart(
+  { isDisk, trees, placeOf }: Part,
+  { staged, target }: { readonly staged: string; readonly target: string },
+  { snapshots, base, feed }: ReceivePlan,
+): Promise<void> {
+  const dataset = trees.find(placeOf(staged));
+  makePlace(placeOf(staged));
+  await zfs('create', '-p', dirname(dataset));
+  const origin = base === undefined ? undefined : `${trees.find(placeOf(target))}@${snapshotName(base)}`;
+  for (const [index, snapshot] of [...snapshots, ''].entries())
+    await feed({ isDisk, snapshot }, receiveCommand(dataset, index === 0 ? origin : undefined));
+}
+
+/** Leaves exactly the snapshots `kept` on a received dataset. @throws Fault `invalid` */
+async function checkPart({ isDisk }: Part, dataset: string, kept: readonly string[]): Promise<void> {
+  const [received, ...below] = await listBelow(dataset);
+  if (received === undefined || (isDisk && !received.isZvol)) throw invalid(`The stream holds no ${isDisk ? 'disk' : 'dataset'}`);
+  const labels = new Set(below.filter(({ name }) => datasetPart(name) === dataset).map(({ name }) => labelPart(name)));
+  for (const snapshot of kept) if (!labels.delete(snapshotName(snapshot))) throw invalid(`The streams hold no snapshot "${snapshot}"`);
+  for (const label of labels) await zfs('destroy', '-r', '-d', `${dataset}@${label}`);
+}
+
+/** Snapshots are checked, too: any of them can become the instance. */
+async function checkInstance({ spec, files }: ZfsPool, staged: string, volume: VolumeSpec, snapshots: readonly string[]): Promise<void> {
+  await checkReceived(staged, volume);
+  const place = stagingPath(spec, 'check');
+  for (const snapshot of snapshots) {
+    try {
+      await files.mountDataset(`${files.find(staged)}@${snapshotName(snapshot)}`, place);
+      await checkLayout(place, volume);
+    } finally {
+      await files.hide(place);
+      await removePlace(place);
+    }
+  }
+}

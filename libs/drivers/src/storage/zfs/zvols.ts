@@ -1,0 +1,84 @@
+import { existsSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseByteSize } from '@incus/api/units.js';
+import { Fault } from '@incus/base/fault.js';
+import { bytesOf } from '../../host/block-device.js';
+import { run } from '../../host/process.js';
+import type { PoolSpec, VolumeSpec } from '../driver.js';
+import { settingOf } from '../volume-config.js';
+import { property, zfs } from './datasets.js';
+
+/** ZFS volumes and their devices. */
+
+/** Nobody looks for partitions of the host on disks of machines. */
+export const AS_DISK = ['-o', 'volmode=dev'];
+/** The largest block that a disk can have. */
+const MAX_BLOCK_BYTES = 128 * 1024;
+/** As ZFS has it when nobody says. */
+const USUAL_BLOCK_BYTES = 16 * 1024;
+const DEVICE_MS = 30_000;
+const LOOK_MS = 10;
+
+export const blockBytesOf = (pool: PoolSpec, volume: VolumeSpec | undefined): number =>
+  Math.min(parseByteSize(settingOf(pool, volume, 'zfs.blocksize')), MAX_BLOCK_BYTES) || USUAL_BLOCK_BYTES;
+
+/** Whether a clone of the ZFS volume has the block size that `volume` asks for. */
+export const hasBlockSize = async (dataset: string, pool: PoolSpec, volume: VolumeSpec | undefined): Promise<boolean> =>
+  settingOf(pool, volume, 'zfs.blocksize') === '' || Number(await property(dataset, 'volblocksize')) === blockBytesOf(pool, volume);
+
+const wholeBlocks = (bytes: number, blockBytes: number): number => Math.ceil(bytes / blockBytes) * blockBytes;
+
+export async function createZvol(dataset: string, bytes: number, blockBytes: number, options: readonly string[]): Promise<void> {
+  await zfs('create', '-p', '-s', '-V', String(wholeBlocks(bytes, blockBytes)), '-b', String(blockBytes), ...options, dataset);
+}
+
+/** The next size that the ZFS volume can have. */
+export const roundedSize = async (dataset: string, bytes: number): Promise<number> =>
+  wholeBlocks(bytes, Number(await property(dataset, 'volblocksize')));
+
+export async function resizeZvol(dataset: string, device: string, bytes: number): Promise<void> {
+  if (bytesOf(device) === bytes) return;
+  await zfs('set', `volsize=${bytes}`, dataset);
+  await until('the new size of a disk', async () => bytesOf(device) === bytes || undefined);
+}
+
+/** Makes the device of a ZFS volume or its snapshot appear. @returns the device node */
+export async function showZvol(name: string): Promise<string> {
+  const device = deviceOf(name);
+  if (!existsSync(device)) {
+    const [dataset = '', snapshot] = name.split('@');
+    if (snapshot !== undefined) await zfs('set', 'snapdev=visible', dataset);
+    // The stock daemon hides the disks of machines that are stopped.
+    if ((await property(dataset, 'volmode')) === 'none') await zfs('set', 'volmode=dev', dataset);
+  }
+  return until(`device "${device}"`, () => deviceNamed(name));
+}
+
+export const deviceOf = (name: string): string => join('/dev/zvol', name);
+
+/** Where distributions have the program that udev asks for the name of a disk. */
+const NAMERS = ['/usr/lib/udev/zvol_id', '/lib/udev/zvol_id'];
+
+/**
+ * udev makes the names of devices a moment later, and may make them twice. Until then a name may lead to another disk, which had it
+ * before. @returns the device itself, which a disk keeps as long as it is visible; undefined: not yet
+ */
+async function deviceNamed(name: string): Promise<string | undefined> {
+  const program = NAMERS.find((file) => existsSync(file));
+  if (program === undefined) throw new Fault('unavailable', 'The program zvol_id is missing, which belongs to the tools of ZFS');
+  const device = await realpath(deviceOf(name)).catch(() => undefined);
+  if (device === undefined) return undefined;
+  const { exitCode, stdout } = await run([program, device]);
+  return exitCode === 0 && stdout.trim() === name.replaceAll(' ', '+') ? device : undefined;
+}
+
+async function until<T>(what: string, find: () => Promise<T | undefined>): Promise<T> {
+  for (const end = performance.now() + DEVICE_MS; ; ) {
+    const found = await find();
+    if (found !== undefined) return found;
+    if (performance.now() > end) throw new Fault('internal', `Waited too long for ${what}`);
+    await pause(LOOK_MS);
+  }
+}
