@@ -1,5 +1,6 @@
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { BtrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
@@ -70,7 +71,9 @@ export class Bed {
     readonly kind: Kind,
     readonly place: Place,
     public driver: TestedDriver,
-    readonly pool: PoolSpec,
+    public pool: PoolSpec,
+    /** Stands for the database: volumes by their names on disk. */
+    private readonly rows: Map<string, VolumeSpec>,
   ) {}
 
   static async make(kind: Kind, place: Place, called = 'pool', config: Readonly<Record<string, string>> = {}): Promise<Bed> {
@@ -78,10 +81,12 @@ export class Bed {
     const driver = await makeDriver(kind.driver, place.sidecar);
     await mkdir(join(place.folder, 'storage-pools'), { recursive: true });
     const path = join(place.folder, 'storage-pools', name);
-    const asked = { name, driver: kind.driver, config: { ...kind.config, ...config }, path };
+    const rows = new Map<string, VolumeSpec>();
+    const storedVolume = ({ diskName }: VolumeRef): VolumeSpec | undefined => rows.get(diskName);
+    const asked = { name, driver: kind.driver, config: { ...kind.config, ...config }, path, storedVolume };
     driver.validatePool(asked.config);
     const filled = { ...asked, config: { ...asked.config, ...driver.fillPool(asked) } };
-    return new Bed(kind, place, driver, { ...filled, config: await driver.createPool(filled) });
+    return new Bed(kind, place, driver, { ...filled, config: await driver.createPool(filled) }, rows);
   }
 
   /** Removes all volumes. */
@@ -100,6 +105,7 @@ export class Bed {
     for (const snapshot of await this.driver.listSnapshots(this.pool, volume))
       await this.driver.deleteSnapshot(this.pool, { ...volume, snapshot });
     await this.driver.deleteVolume(this.pool, volume);
+    this.rows.delete(volume.diskName);
   }
 
   /** The daemon goes, or was killed, and comes again; with `reboot` the machine does, so that nothing is mounted. */
@@ -119,17 +125,54 @@ export class Bed {
   async launch(diskName: string, config: Readonly<Record<string, string>> = {}): Promise<VolumeSpec> {
     const volume: VolumeSpec = { type: 'container', diskName, config };
     await this.driver.createVolumeFromImage(this.pool, volume, this.place.image, ignore, never);
+    this.rows.set(diskName, volume);
     return volume;
   }
 
   async custom(diskName: string, config: Readonly<Record<string, string>> = {}): Promise<VolumeSpec> {
     const volume: VolumeSpec = { type: 'custom', diskName, config };
     await this.driver.createVolume(this.pool, volume, never);
+    this.rows.set(diskName, volume);
     return volume;
   }
 
   snapshot(volume: VolumeRef, snapshot: string): Promise<void> {
     return this.driver.createSnapshot(this.pool, refOf(volume, snapshot), never);
+  }
+
+  async restore(volume: VolumeRef, snapshot: string): Promise<void> {
+    await this.driver.restoreSnapshot(this.pool, refOf(volume, snapshot), never);
+    await this.driver.finishRestore(this.pool, volume);
+  }
+
+  async set(volume: VolumeSpec, keys: VolumeSpec['config']): Promise<void> {
+    const { config } = this.rows.get(volume.diskName) ?? volume;
+    const changed = { ...volume, config: { ...config, ...keys } };
+    await this.driver.updateVolume?.(this.pool, changed, config);
+    this.rows.set(volume.diskName, changed);
+  }
+
+  async setPool(keys: PoolSpec['config']): Promise<void> {
+    const changed = { ...this.pool, config: { ...this.pool.config, ...keys } };
+    await this.driver.updatePool(changed, this.pool.config);
+    this.pool = changed;
+  }
+
+  /** Runs `work` with loop devices of its own. */
+  async withDisks(count: number, work: (devices: readonly string[]) => Promise<void>): Promise<void> {
+    const files = Array.from({ length: count }, (_, index) => join(this.place.folder, `disk-${index}`));
+    const devices: string[] = [];
+    try {
+      for (const file of files) {
+        await writeFile(file, '');
+        await truncate(file, 400 * MIB);
+        devices.push(execFileSync('losetup', ['--find', '--show', file], { encoding: 'utf8' }).trim());
+      }
+      await work(devices);
+    } finally {
+      for (const device of devices) execFileSync('losetup', ['--detach', device]);
+      for (const file of files) await rm(file, { force: true });
+    }
   }
 
   pathOf(volume: VolumeRef, file = ''): string {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { existsSync, lstatSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
@@ -14,6 +13,8 @@ export interface Case {
   readonly name: string;
   readonly run: (bed: Bed) => Promise<void>;
   readonly needsLimits?: boolean;
+  /** The kinds of pools that have the feature. */
+  readonly kinds?: readonly string[];
 }
 
 const MIB = 1024 ** 2;
@@ -229,13 +230,8 @@ async function survives(bed: Bed): Promise<void> {
   }
 }
 
-/** Of the tests' own: a file that looks like a disk. */
 async function livesOnDisk(bed: Bed): Promise<void> {
-  const file = join(bed.place.folder, 'disk');
-  await writeFile(file, '');
-  await truncate(file, 400 * MIB);
-  const device = execFileSync('losetup', ['--find', '--show', file], { encoding: 'utf8' }).trim();
-  try {
+  await bed.withDisks(1, async ([device = '']) => {
     for (const wipe of ['', 'true']) {
       const other = await Bed.make(bed.kind, bed.place, 'own-disk', { source: device, size: '', 'source.wipe': wipe });
       try {
@@ -249,10 +245,7 @@ async function livesOnDisk(bed: Bed): Promise<void> {
         await other.remove();
       }
     }
-  } finally {
-    execFileSync('losetup', ['--detach', device]);
-    await rm(file);
-  }
+  });
 }
 
 async function refusesWhenFull(bed: Bed): Promise<void> {

@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { Bed, KINDS, type Place } from './bed.js';
 import { CRASHES } from './crashes.js';
 import { CASES } from './driver-suite.js';
+import { KEY_CASES } from './key-cases.js';
+import { STREAM_CASES } from './stream-cases.js';
 
 /**
  * The suite as a program: `main suite '{"kinds": [...], "match": "", "sidecar": ..., "image": ...}'` writes a line of JSON for each case.
@@ -55,7 +57,8 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
     // All cases share a pool, which takes longer to make than most of them need.
     let bed = await Bed.make(kind, place);
     let count = 1;
-    const cases = [...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
+    const own = [...KEY_CASES, ...STREAM_CASES].filter((one) => one.kinds?.includes(name));
+    const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
     for (const one of cases.filter((candidate) => new RegExp(match).test(candidate.name))) {
       const passed = await tell(one.name, async () => {
         await one.run(bed);

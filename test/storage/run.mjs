@@ -3,22 +3,31 @@
  * machine under QEMU. `--match TEXT` runs some cases only. What passes as a whole is noted in passed.generated.json, which the page on
  * compatibility quotes. Instead of the suite, `--tour` runs the installed daemon with containers on such pools, `--hardware` with USB and
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
- * give them back, after it was killed at each of its steps. `--speed` prints how long commands take beside a stock daemon.
+ * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/performance.md.
+ * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { copyFile, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ensurePackages, stockIncus, TEST_PACKAGES, VIRTUAL_MACHINE_PACKAGES } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { bundleSuite } from './bundle.mjs';
-import { runInMachine } from './machine.mjs';
+import { LEAN, runInMachine } from './machine.mjs';
 import { machineImage } from './machine-image.mjs';
-import { exchangeInMachine, hardwareInMachine, networksInMachine, speedInMachine, takeoverInMachine, tourInMachine } from './tour.mjs';
+import {
+  exchangeInMachine,
+  hardwareInMachine,
+  networksInMachine,
+  speedInMachine,
+  takeoverInMachine,
+  tourInMachine,
+  zfsPeersInMachine,
+} from './tour.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const NOTED = join(import.meta.dirname, 'passed.generated.json');
@@ -35,6 +44,7 @@ const { values, positionals } = parseArgs({
     hardware: { type: 'boolean' },
     exchange: { type: 'boolean' },
     takeover: { type: 'string' },
+    'zfs-peers': { type: 'boolean' },
     speed: { type: 'boolean' },
   },
 });
@@ -48,6 +58,7 @@ if (values.takeover !== undefined) {
 if (values.networks) process.exit((await networksInMachine(positionals)) ? 0 : 1);
 if (values.tour) process.exit((await tourInMachine(kinds, modulesOf(kinds))) ? 0 : 1);
 
+if (values['zfs-peers']) process.exit((await zfsPeersInMachine(positionals)) ? 0 : 1);
 if (values.speed) process.exit((await compareSpeed()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
 
@@ -66,7 +77,7 @@ const passed = new Map();
 try {
   await fill(payload);
   const versions = JSON.parse(await readFile(join(await machineImage(), 'versions.json'), 'utf8'));
-  const outcome = await runInMachine({ payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS }, (line) => {
+  const outcome = await runInMachine({ ...LEAN, payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS }, (line) => {
     if (!line.startsWith('{"kind"')) return console.log(line);
     const { kind, name, seconds, error, isEnd } = JSON.parse(line);
     if (isEnd) {
@@ -96,10 +107,28 @@ async function compareSpeed() {
     if (!times.has(name)) times.set(name, { ours: [], stock: [] });
     times.get(name)[server].push(ms);
   };
-  const isDone = await speedInMachine(kinds, modulesOf(kinds), { stock: join(cache, 'stock-incus'), rounds: 5, onTime });
+  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], 5];
+  const isDone = await speedInMachine(pools, modulesOf(pools), { stock: join(cache, 'stock-incus'), rounds, onTime });
   const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1];
-  for (const [what, { ours, stock }] of times)
-    console.log(`| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x |`);
+  const rows = [...times].map(
+    ([what, { ours, stock }]) =>
+      `| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x | ≤ 1x |`,
+  );
+  const text = `## ZFS and LVM
+
+Written by \`npm run test:storage -- --speed\` on ${new Date().toISOString().slice(0, 10)}: our daemon beside stock Incus 6.0.4, with a BusyBox
+container, medians of ${rounds} turns. Both run in one emulated machine, so only the ratios carry over to real hardware. The host had
+${availableParallelism()} cores and a load of ${loadavg()[1].toFixed(1)}.
+
+| What | Ours | Stock | Ratio | Target |
+|---|---|---|---|---|
+${rows.join('\n')}
+`;
+  console.log(text);
+  if (isDone && positionals.length === 0) {
+    writeFileSync(join(root, 'test/bench/results/pools.md'), text);
+    execFileSync(process.execPath, [join(root, 'tools/gen-performance.mjs')]);
+  }
   return isDone;
 }
 

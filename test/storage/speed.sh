@@ -8,7 +8,7 @@ libraries=$(dirname "$(find /payload/stock -name 'libcowsql.so*' | head -n 1)")
 INCUS_DIR=/mnt/ours incusd --logfile /mnt/ours.log &
 LD_LIBRARY_PATH=$libraries INCUS_DIR=/mnt/stock /payload/stock/usr/libexec/incus/incusd --logfile /mnt/stock.log >/mnt/stock.out 2>&1 &
 trap 'tail -n 20 /mnt/ours.log /mnt/stock.log /mnt/stock.out' ERR
-client() { INCUS_DIR=/mnt/$1 /payload/stock/usr/bin/incus "${@:2}" >/dev/null; }
+client() { INCUS_DIR=/mnt/$1 /payload/stock/usr/bin/incus --quiet "${@:2}" >/dev/null; }
 timed() { # SERVER WHAT COMMAND...
   local began ended
   began=$(date +%s%N)

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
-import { runInMachine } from './machine.mjs';
+import { LEAN, runInMachine } from './machine.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const LIMIT_MS = 3600 * 1000;
@@ -89,10 +89,21 @@ export const exchangeInMachine = (stock, parts) =>
  */
 export const speedInMachine = (kinds, modules, { stock, rounds, onTime }) =>
   inMachine('speed.sh', `KINDS='${kinds.join(' ')}' ROUNDS=${rounds}`, {
+    ...LEAN,
     modules: [...modules, 'bridge', 'veth', 'overlay'],
     folders: { stock, 'libraries/libuv.so.1': libraryFile('libuv.so.1') },
     onLine: (line) => (line.startsWith('{"kind"') ? onTime(JSON.parse(line)) : console.log(line)),
   });
+
+/** ZFS streams between this daemon and a stock one, and delegation: see zfs-peers.sh. @param parts Of it; empty: all. */
+export function zfsPeersInMachine(parts) {
+  stockIncus(cache);
+  return inMachine('zfs-peers.sh', `PARTS='${parts.join(' ') || 'containers volumes pools delegation'}'`, {
+    ...LEAN,
+    modules: ['zfs', 'bridge', 'veth', 'overlay'],
+    folders: { stock: join(cache, 'stock-incus') },
+  });
+}
 
 /** Runs a script with the installed product. @returns whether it succeeded */
 async function inMachine(script, variables, { folders = {}, onLine = (line) => console.log(line), ...machine }) {
