@@ -13,8 +13,8 @@ const DISK_BYTES = 4 * 1024 ** 3;
  * need not translate them anew: starting one takes a third of the time.
  */
 const KERNEL_OPTIONS = 'console=ttyS0 panic=-1 no_timer_check norandmaps';
-/** Options for a machine that runs no machines itself. A plain processor is emulated with less work. */
-export const LEAN = { hardware: ['-cpu', 'qemu64'], kernelOptions: 'mitigations=off init_on_alloc=0' };
+/** Options for a machine that runs no machines itself. One plain processor is emulated with less work. */
+export const LEAN = { hardware: ['-smp', '1', '-cpu', 'qemu64'], kernelOptions: 'mitigations=off init_on_alloc=0' };
 /** What the files of the payload may need beside their own size. */
 const SLACK_BYTES = 32 * 1024 ** 2;
 

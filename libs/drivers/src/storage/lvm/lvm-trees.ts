@@ -132,7 +132,16 @@ export class LvmTrees implements FileTrees, TreeLimits {
     const device = deviceOf(this.pool, path);
     if (!isActive(device)) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
     makePlace(path);
-    await mountDevice(device, path, mountOptionsOf(this.pool, volume));
+    const mount = (): Promise<void> => mountDevice(device, path, mountOptionsOf(this.pool, volume));
+    try {
+      await mount();
+    } catch (error) {
+      if (!path.includes('-snapshots/') || (await typeOf(device)) !== 'btrfs') throw error;
+      // The snapshot still has the UUID of its volume, and btrfs refuses to mount both.
+      await this.permit(path, 'rw');
+      await renumber(device);
+      await mount();
+    }
   }
 
   /** Takes off what {@link reach} has put at a path and below. */
