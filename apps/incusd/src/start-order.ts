@@ -57,6 +57,8 @@ import { HostWarnings } from './warnings/host-warnings.js';
 import { WarningsService } from './warnings/warnings.service.js';
 import { VolumeSnapshotKind } from './storage/volume-snapshots/volume-snapshot-kind.js';
 import { SnapshotScheduler } from './volumes/snapshots/snapshot-scheduler.js';
+import { NbdService } from './instances/nbd/nbd.service.js';
+import { nbdRoutes } from './instances/nbd/nbd.upgrade.js';
 
 /** Features in the order they start, and how to stop them. The order is this list, not the sum of hooks. */
 export interface Features {
@@ -68,6 +70,7 @@ export async function startFeatures(nest: INestApplication, handlers: Handlers):
   upgrades.register(operationWebsocketRoute(nest.get(OperationsService)));
   upgrades.register(sftpRoute('/1.0/instances/:name/sftp', nest.get(InstanceFiles)));
   upgrades.register(sftpRoute('/1.0/storage-pools/:pool/volumes/:type/:volume/sftp', nest.get(VolumeFiles)));
+  for (const route of nbdRoutes(nest.get(NbdService))) upgrades.register(route);
   upgrades.register(movesRoute(nest.get(MoveReception)));
   upgrades.register(liveMovesRoute(nest.get(LiveConnections)));
   nest.get<AuditTrail>(AuditTrailOf.token).start();
@@ -139,6 +142,7 @@ export async function stopFeatures(features: Features, request: StopRequest, dra
   const patienceMs = request.host ? nest.get(ServerService).shutdownPatienceMs : drainMs;
   await nest.get(OperationsService).drain(request.force ? 0 : patienceMs);
   await rebalanced;
+  await nest.get(NbdService).stop();
   await nest.get(SnapshotScheduler).stop();
   await nest.get(ImageRefreshService).stop();
   await nest.get(ImageReplication).stop();

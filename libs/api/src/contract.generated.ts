@@ -104,6 +104,7 @@ export const CONTRACT: readonly ContractRoute[] = [
   { method: 'DELETE', path: '/1.0/instances/{name}/metadata/templates', feature: 'instance metadata templates', kind: 'sync(empty) (fwd)', isIn60: true, isIn01: true, extension: 'container_edit_metadata' },
   { method: 'GET', path: '/1.0/instances/{name}/nbd', feature: 'instance NBD access', kind: 'upgrade 101', isIn60: false, isIn01: false, extension: 'instance_nbd' },
   { method: 'GET', path: '/1.0/instances/{name}/nvram', feature: 'instance NVRAM', kind: 'sync (fwd)', isIn60: false, isIn01: false, extension: 'instance_nvram' },
+  { method: 'PATCH', path: '/1.0/instances/{name}/nvram', feature: 'instance NVRAM', kind: 'sync(empty) (fwd)', isIn60: false, isIn01: false, extension: 'instance_nvram_bulk_update' },
   { method: 'GET', path: '/1.0/instances/{name}/nvram/{guid}', feature: 'instance NVRAM', kind: 'sync (fwd)', isIn60: false, isIn01: false, extension: 'instance_nvram' },
   { method: 'GET', path: '/1.0/instances/{name}/nvram/{guid}/{var}', feature: 'instance NVRAM', kind: 'raw, sync+etag (fwd)', isIn60: false, isIn01: false, extension: 'instance_nvram' },
   { method: 'PUT', path: '/1.0/instances/{name}/nvram/{guid}/{var}', feature: 'instance NVRAM', kind: 'sync 201+Location, sync(empty) (fwd)', isIn60: false, isIn01: false, extension: 'instance_nvram' },

@@ -85,6 +85,8 @@ function recordNode(value: unknown, shape: ShapeName): Node {
 }
 
 function skipOf(field: Field, node: Node): Entry['skip'] {
+  // To Go, an interface that holds 0 or false is not empty.
+  if (field.type === 'any' && node.kind !== 'null') return undefined;
   const yaml = field.yamlName === '-' || (field.omitEmpty.yaml && isEmpty(node, 'yaml'));
   const json = field.omitEmpty.json && isEmpty(node, 'json');
   return yaml && json ? 'both' : yaml ? 'yaml' : json ? 'json' : undefined;

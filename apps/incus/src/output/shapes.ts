@@ -245,6 +245,9 @@ export const SHAPES = {
   StorageVolumeSnapshotPut: 'description:s expires_at:*t',
   StorageVolumeState: 'usage:*StorageVolumeStateUsage',
   StorageVolumeStateUsage: 'used:i? total:i',
+  InstanceNVRAMVariablePut: 'data:any? attributes:[]s timestamp:*t?',
+  InstanceNVRAMVariable: '<InstanceNVRAMVariablePut> binary:s',
+  StorageVolumeBitmap: 'name:s count:i granularity:i recording:b busy:b persistent:b inconsistent:b',
   Warning: '<WarningPut> uuid:s location:s project:s type:s count:i first_seen_at:t last_seen_at:t last_message:s severity:s entity_url:s',
   WarningPut: 'status:s',
   Remote:

@@ -36,7 +36,7 @@ export function authorize(caller: Caller, asked: Asked, effectiveProject: Effect
   if (path?.[0] === 'internal' && asked.anonymous) return;
   // Who may look at a volume may not yet reach into it; a connection that is upgraded is no reading at all.
   const reachesIn =
-    path?.[1] === 'storage-pools' && path[3] === 'volumes' && (path[6] === 'files' || path[6] === 'sftp' || path[8] === 'export');
+    path?.[1] === 'storage-pools' && path[3] === 'volumes' && (['files', 'sftp', 'nbd'].includes(path[6] ?? '') || path[8] === 'export');
   const reads = (asked.method === 'GET' || asked.method === 'HEAD') && !reachesIn;
   const authorizer = authorizerOf(caller);
   if (authorizer !== UNLIMITED) authorizeLimited({ authorizer, caller, effectiveProject }, asked.method, reads, path);

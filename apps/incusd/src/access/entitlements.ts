@@ -79,6 +79,7 @@ export const MODEL = {
     can_view: 'viewer',
     can_access_console: 'user',
     can_access_files: 'user',
+    can_connect_nbd: 'user',
     can_connect_sftp: 'user',
     can_exec: 'user',
     can_edit: 'operator',
@@ -95,6 +96,7 @@ export const MODEL = {
   storage_volume: {
     ...OWNED,
     can_access_files: 'operator',
+    can_connect_nbd: 'operator',
     can_connect_sftp: 'operator',
     can_manage_backups: 'operator',
     can_manage_snapshots: 'operator',

@@ -108,6 +108,8 @@ function ofInstance(path: readonly string[], reads: boolean, isList: boolean): E
   switch (path[0]) {
     case 'files':
       return 'can_access_files';
+    case 'nbd':
+      return 'can_connect_nbd';
     case 'sftp':
       return 'can_connect_sftp';
     case 'exec':
@@ -156,6 +158,7 @@ function ofPool(pool: string, path: readonly string[], reads: boolean): Need {
 
 function ofVolume(below: string, action: string, reads: boolean): Entitlement {
   if (below === 'files') return 'can_access_files';
+  if (below === 'nbd') return 'can_connect_nbd';
   if (below === 'sftp') return 'can_connect_sftp';
   if (below === 'backups' && (!reads || action === 'export')) return 'can_manage_backups';
   if (below === 'snapshots' && !reads) return 'can_manage_snapshots';

@@ -84,8 +84,8 @@ export class AuditTrail implements Auditor {
     this.put({ ...this.entryOf(caller, request.method, pathOf(request)), status }, true);
   }
 
-  opened(caller: Caller, path: string): void {
-    this.put({ ...this.entryOf(caller, 'SFTP', path), status: 101 }, true);
+  opened(caller: Caller, protocol: string, path: string): void {
+    this.put({ ...this.entryOf(caller, protocol.toUpperCase(), path), status: 101 }, true);
   }
 
   /** Stores what there is. */

@@ -1,4 +1,4 @@
-import { pipeline } from 'node:stream/promises';
+import { relay } from '../http/relay.js';
 import type { UpgradeRoute } from '../http/upgrades.js';
 import type { FileTrees } from './file-tree.js';
 
@@ -14,14 +14,7 @@ export function sftpRoute(template: string, trees: FileTrees): UpgradeRoute {
       checkRaw('sftp');
       const tree = await trees.find(caller, Object.fromEntries(names.map((name, at) => [name, params[at] ?? ''])));
       const files = await tree.connect();
-      const client = acceptRaw('sftp');
-      // Either side may end first: the other has nothing left to say then.
-      await Promise.race([pipeline(client, files), pipeline(files, client)])
-        .catch(() => undefined)
-        .finally(() => {
-          client.destroy();
-          files.destroy();
-        });
+      await relay(acceptRaw('sftp'), files);
     },
   };
 }

@@ -91,8 +91,11 @@ function faults(value: unknown, type: string, where: string): string[] {
   });
 }
 
+/** Only a real QEMU and its firmware answer these: see test/system/machine-nvram-nbd.test.ts. */
+const NEEDS_QEMU = /\/(nvram|bitmaps)\b/;
+
 const SERVED = servedRoutes(FEATURES)
-  .filter((route) => route.startsWith('GET /1.0') && !REFUSED.test(route))
+  .filter((route) => route.startsWith('GET /1.0') && !REFUSED.test(route) && !NEEDS_QEMU.test(route))
   .map((route) => route.slice('GET '.length))
   .filter((route) => REPLIES.has(route));
 const routeOf = (path: string): string | undefined =>

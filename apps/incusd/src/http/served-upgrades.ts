@@ -4,4 +4,6 @@ export const SERVED_UPGRADES: readonly string[] = [
   'GET /1.0/operations/{id}/websocket',
   'GET /1.0/instances/{name}/sftp',
   'GET /1.0/storage-pools/{poolName}/volumes/{type}/{volumeName}/sftp',
+  'GET /1.0/instances/{name}/nbd',
+  'GET /1.0/storage-pools/{poolName}/volumes/{type}/{volumeName}/nbd',
 ];

@@ -161,7 +161,7 @@ export class Upgrades {
         if ((request.headers.upgrade ?? '').toLowerCase() !== protocol) throw invalid('Missing or invalid upgrade header');
       },
       acceptRaw: (protocol) => {
-        if (protocol === 'sftp') this.options.auditor?.opened(caller, path);
+        if (protocol === 'sftp' || protocol === 'nbd') this.options.auditor?.opened(caller, protocol, path);
         return acceptRaw(protocol);
       },
     });

@@ -192,6 +192,7 @@ export class InstanceChangeService implements EphemeralRemover {
    * @param keepsSize Its volume gets another content, with a size of its own.
    */
   async followLive(before: InstanceRecord, after: InstanceRecord, { keepsSize = false } = {}): Promise<void> {
+    if (!isDeepStrictEqual(disksOf(before), disksOf(after))) await this.runtime.requireNoNbd(before.id);
     const handle = this.runtime.handle(before.id);
     // What it has, rather than what it should have had: a change it could not follow must not spoil the next one.
     const old = handle === undefined ? undefined : (this.runtime.applied(before.id) ?? asFound(await this.specs.complete(before)));
@@ -390,3 +391,6 @@ export const putOf = (record: InstanceRecord): InstancePut => ({
   stateful: record.stateful,
   description: record.description,
 });
+
+const disksOf = ({ expandedDevices }: InstanceRecord): unknown =>
+  new Map(Object.entries(expandedDevices).flatMap(([name, device]) => (device['type'] === 'disk' ? [[name, { ...device }]] : [])));

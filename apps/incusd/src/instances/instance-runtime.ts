@@ -4,6 +4,7 @@ import { StatusCode, STATUS_NAMES } from '@incus/api/envelope.js';
 import type { InstanceDriver, InstanceHandle, InstanceSpec } from '@incus/drivers/instance/driver.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { NbdLock } from '../volumes/nbd-lock.js';
 
 interface Running {
   readonly handle: InstanceHandle;
@@ -18,7 +19,18 @@ interface Running {
 }
 
 /** What is being done to an instance right now. */
-export type Activity = 'start' | 'stop' | 'restart' | 'freeze' | 'update' | 'delete' | 'rename' | 'snapshot' | 'restore' | 'move';
+export type Activity =
+  | 'start'
+  | 'stop'
+  | 'restart'
+  | 'freeze'
+  | 'update'
+  | 'delete'
+  | 'rename'
+  | 'snapshot'
+  | 'restore'
+  | 'move'
+  | 'export';
 
 /** Most things done to an instance take less; stopping and moving it may take minutes. */
 const PATIENCE_MS = 5_000;
@@ -34,6 +46,7 @@ export class InstanceRuntime {
   private readonly running = new Map<number, Running>();
   private readonly turns = new Map<number, Promise<unknown>>();
   private readonly activities = new Map<number, Activity>();
+  private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();
   /** Instances that another member has now. Who waited for its turn is told. */
   private readonly departed = new Set<number>();
@@ -78,6 +91,7 @@ export class InstanceRuntime {
       if (this.departed.has(id)) throw conflict('The instance has moved to another member');
       this.activities.set(id, activity);
       try {
+        if (this.nbdLocks.get(id)?.refused.includes(activity)) await this.requireNoNbd(id);
         return await work();
       } finally {
         this.activities.delete(id);
@@ -117,6 +131,19 @@ export class InstanceRuntime {
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  /** Refuses these activities until the lock is released. Called within the instance's turn. */
+  lockForNbd({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, refused: readonly Activity[]): NbdLock {
+    const lock = new NbdLock(`Instance "${name}"`);
+    this.nbdLocks.set(id, { lock, refused });
+    void lock.released.then(() => this.nbdLocks.delete(id));
+    return lock;
+  }
+
+  /** @throws Fault `conflict` while an NBD client is connected to a disk of the instance */
+  async requireNoNbd(id: number): Promise<void> {
+    await this.nbdLocks.get(id)?.lock.requireReleased();
   }
 
   /** Whether something is being done to the instance, or waits for its turn. */

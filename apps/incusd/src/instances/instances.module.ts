@@ -79,6 +79,12 @@ import { StartupSnapshots } from './snapshots/startup-snapshots.port.js';
 import { SavedMemory } from './saved-memory.js';
 import { NicSpecs } from './nic-specs.js';
 import { SpecBuilder } from './spec-builder.js';
+import { BitmapsController } from './nbd/bitmaps.controller.js';
+import { BitmapsService } from './nbd/bitmaps.service.js';
+import { BlockVolumes } from './nbd/block-volumes.js';
+import { NbdService } from './nbd/nbd.service.js';
+import { NvramController } from './nvram/nvram.controller.js';
+import { NvramService } from './nvram/nvram.service.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule],
@@ -91,6 +97,8 @@ import { SpecBuilder } from './spec-builder.js';
     ExecController,
     ConsoleController,
     DebugController,
+    BitmapsController,
+    NvramController,
     InstanceFilesController,
     LogsController,
     InstanceSnapshotsController,
@@ -107,6 +115,10 @@ import { SpecBuilder } from './spec-builder.js';
     ConfigChecks,
     ConsoleService,
     ScreenService,
+    BitmapsService,
+    BlockVolumes,
+    NbdService,
+    NvramService,
     ExecService,
     InstanceFiles,
     GuestEvents,

@@ -6,6 +6,7 @@ import { splitSnapshotName } from '@incus/api/names.js';
 import { findNode, findNodeById, type NodeRecord, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, limitsOf } from '../access/caller.js';
 import { FORWARDED } from '../access/forwarded.js';
@@ -94,11 +95,16 @@ export class MemberRouter {
     pool: string,
     [, type = '', name = '', ...more]: readonly string[],
   ): NodeRecord | undefined {
+    const needsMachine = more[0] === 'nbd' || more[0] === 'bitmaps';
+    if (needsMachine && type === 'virtual-machine') return ownerOfInstance(view, project, name);
     if (type !== 'custom') return undefined;
     // Snapshots are where their volume is; some addresses name them together.
     const key = { pool, project: effectiveProject(view, project, 'storage.volumes'), type, name: splitSnapshotName(name).parent } as const;
     const [owner, ...others] = membersOfVolume(view, key);
     if (others.length > 0) throw conflict('Storage volume found on more than one cluster member. Please target a specific member');
+    // In a pool that members share, only the member that runs the volume's machine sees its writes.
+    const user = needsMachine && owner === undefined ? attachmentsOf(view, key).find(isOfRunning) : undefined;
+    if (user !== undefined) return findNodeById(view, user.instance.nodeId);
     return owner === undefined || (method === 'GET' && more.length === 0) ? undefined : findNodeById(view, owner);
   }
 

@@ -67,7 +67,7 @@ export interface InstanceVolumes {
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;
   /** See `StorageDriver.delegateVolume`. `project` is that of the instance. */
   delegate(volume: VolumeKey): Promise<string | undefined>;
-  /** For disk devices with `pool=` and `source=`. @throws Fault `not-found` */
+  /** For disk devices with `pool=` and `source=`. @throws Fault `not-found`; `conflict` while an NBD client has the volume */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
 }
 

@@ -23,6 +23,7 @@ import { InstanceLinks } from './instance-links.js';
 import type { AttachedVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
 import { refOf as customRef } from './volume-names.js';
+import { VolumeTurns } from './volume-turns.js';
 
 const refOf = (volume: Pick<InstanceVolume, 'type' | 'key'>): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
@@ -44,6 +45,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
   ) {}
 
   checkPool(pool: string): void {
@@ -194,6 +196,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       const effective = effectiveProject(view, project, 'storage.volumes');
       return getStorageVolume(view, { pool, project: effective, type: 'custom', name });
     });
+    await this.turns.requireNoNbd(volume);
     return {
       path: driver.volumePath(spec, customRef(volume)),
       content: volume.contentType,

@@ -131,6 +131,7 @@ const ports = [
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeRecovery,
+    VolumeTurns,
     PoolMounts,
     PoolsReconciler,
     DaemonStorageService,

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import { KeyedTurns } from '../volumes/keyed-turns.js';
+import { NbdLock } from '../volumes/nbd-lock.js';
 import { VolumeRecovery } from './volume-recovery.js';
 
 type Turn = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>;
@@ -14,14 +15,29 @@ const keyOf = ({ pool, project, type, name }: Turn): string => [pool, project, t
 @Injectable()
 export class VolumeTurns {
   private readonly turns = new KeyedTurns();
+  private readonly nbdLocks = new Map<string, NbdLock>();
 
   constructor(@Inject(VolumeRecovery) private readonly recovery: VolumeRecovery) {}
 
   run<T>(volume: Turn, work: () => Promise<T>): Promise<T> {
     return this.turns.run(keyOf(volume), async () => {
+      await this.requireNoNbd(volume);
       if (volume.type === 'custom') await this.recovery.recover(volume);
       return work();
     });
+  }
+
+  /** Refuses all further turns until the lock is released. Called within the volume's turn. */
+  lockForNbd(volume: Turn): NbdLock {
+    const lock = new NbdLock(`Volume "${volume.name}"`);
+    this.nbdLocks.set(keyOf(volume), lock);
+    void lock.released.then(() => this.nbdLocks.delete(keyOf(volume)));
+    return lock;
+  }
+
+  /** @throws Fault `conflict` while an NBD client has the volume to itself */
+  async requireNoNbd(volume: Turn): Promise<void> {
+    await this.nbdLocks.get(keyOf(volume))?.requireReleased();
   }
 
   /** Always in the same order, so that nobody waits for who waits for them. */

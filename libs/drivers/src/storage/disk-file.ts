@@ -117,7 +117,7 @@ export function fileDisk(directory: string): VolumeDisk {
   };
 }
 
-async function ifPresent<T>(found: Promise<T>): Promise<T | undefined> {
+export async function ifPresent<T>(found: Promise<T>): Promise<T | undefined> {
   try {
     return await found;
   } catch (error) {

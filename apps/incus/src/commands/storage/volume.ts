@@ -14,6 +14,7 @@ import { list } from './volume-list.js';
 import { locateVolume, parseVolume, volumeUrlOf } from './volume-name.js';
 import { renameVolume } from './volume-rename.js';
 import { snapshot } from './volume-snapshot.js';
+import { bitmap, nbd } from './volume-nbd.js';
 
 const target = textFlag('Cluster member name');
 
@@ -82,6 +83,7 @@ Volume names without a type prefix refer to custom volumes.`,
   commands: [
     attach,
     attachProfile,
+    bitmap,
     copy,
     create,
     remove,
@@ -96,6 +98,7 @@ Volume names without a type prefix refer to custom volumes.`,
     list,
     rename,
     move,
+    nbd,
     set,
     show,
     snapshot,

@@ -1,11 +1,15 @@
-import { Controller, Get, Inject } from '@nestjs/common';
+import { Controller, Get, Inject, Post } from '@nestjs/common';
+import { quote } from '@incus/api/go-text.js';
+import type { InstanceDebugRepairPost } from '@incus/api/nvram.js';
+import { InstanceDebugRepairPostSchema } from '@incus/api/nvram.schema.js';
 import { invalid } from '@incus/base/fault.js';
 import { canDumpMemory } from '@incus/drivers/instance/driver.js';
 import type { Caller } from '../../access/caller.js';
-import { raw, type Reply } from '../../http/reply.js';
-import { CallerOf, PathName, QueryOf } from '../../http/request.js';
+import { raw, type Reply, sync } from '../../http/reply.js';
+import { CallerOf, Json, PathName, QueryOf } from '../../http/request.js';
 import { InstanceRuntime } from '../instance-runtime.js';
 import { InstancesService } from '../instances.service.js';
+import { NvramService } from '../nvram/nvram.service.js';
 import { SpecBuilder } from '../spec-builder.js';
 
 @Controller('1.0/instances/:name/debug')
@@ -14,7 +18,20 @@ export class DebugController {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(NvramService) private readonly nvram: NvramService,
   ) {}
+
+  @Post('repair')
+  async repair(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @Json(InstanceDebugRepairPostSchema) { action }: InstanceDebugRepairPost,
+  ): Promise<Reply> {
+    if (action === 'rebuild-config-volume') throw invalid('Config volume rebuild is only possible on QCOW2 backed VMs');
+    if (action !== 'rebuild-nvram') throw invalid(`Invalid repair action ${quote(action)}`);
+    await this.nvram.reset(caller, name);
+    return sync();
+  }
 
   @Get('memory')
   async memory(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {

@@ -1,17 +1,18 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { credentialsOfPeer, descriptorOf } from '../../host/peer-credentials.js';
+import { credentialsOfPeer } from '../../host/peer-credentials.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec, LiveConnect, LiveOrder } from '../driver.js';
 import { blockJobs, findBlockJob, untilReady } from './block-jobs.js';
 import { currentNode } from './disk-switch.js';
+import { startNbdServer } from './nbd/nbd-listener.js';
 import { nodeName } from './qemu-names.js';
 import type { QmpClient } from './qmp-client.js';
 import { flushDisks } from './ready-disk.js';
@@ -139,7 +140,7 @@ export async function receiveDisks(
     if (event === 'MIGRATION' && data['status'] === 'active') flush().catch(() => undefined);
   });
   const sockets: Socket[] = [];
-  await listenFor(monitor, folder);
+  await startNbdServer(monitor, folder, LISTENING);
   for (const device of devices) {
     const name = nodeName(device);
     await monitor.run('block-export-add', { type: 'nbd', id: mirrorOf(device), 'node-name': name, name, writable: true });
@@ -159,22 +160,6 @@ export async function receiveDisks(
     for (const socket of sockets) socket.destroy();
     await rm(join(folder, LISTENING), { force: true });
   };
-}
-
-/** QEMU may not make sockets here: it gets one. */
-async function listenFor(monitor: QmpClient, folder: string): Promise<void> {
-  const server = createServer();
-  const path = join(folder, LISTENING);
-  server.listen(`${path}.new`);
-  await once(server, 'listening');
-  try {
-    // Node removes the name that it knows when it closes its end.
-    await rename(`${path}.new`, path);
-    await monitor.runWith(descriptorOf(server as unknown as Socket), 'getfd', { fdname: LISTENING });
-    await monitor.run('nbd-server-start', { addr: { type: 'fd', data: { str: LISTENING } } });
-  } finally {
-    server.close();
-  }
 }
 
 /** Everything that comes from one goes to the other, until either ends. */

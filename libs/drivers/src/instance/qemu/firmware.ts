@@ -44,7 +44,7 @@ const PAIRS: Readonly<Record<string, { readonly plain: readonly Pair[]; readonly
 const BIOS = ['/usr/share/seabios/bios-256k.bin', '/usr/share/qemu/bios-256k.bin'];
 
 /** In the instance's volume: a link to its settings, whose name says to which firmware they belong. */
-const NVRAM = 'qemu.nvram';
+export const NVRAM = 'qemu.nvram';
 
 const exists = (path: string): Promise<boolean> =>
   stat(path).then(

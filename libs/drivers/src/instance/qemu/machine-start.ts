@@ -22,6 +22,7 @@ import type { QemuHost } from './qemu-host.js';
 import type { ReadyTpm } from './machine-tpm.js';
 import type { ReadyNic } from './qemu-nics.js';
 import { giveToQemu, QEMU_USER } from './qemu-user.js';
+import { NBD_FILES } from './nbd/snapshot-server.js';
 
 export interface QemuPaths {
   /** INCUS_DIR/run: a directory per instance with its sockets and run files. */
@@ -119,7 +120,7 @@ export async function prepareFolders(paths: QemuPaths, spec: InstanceSpec): Prom
   await mkdir(files.folder, { recursive: true, mode: 0o700 });
   await mkdir(files.logs, { recursive: true, mode: 0o700 });
   await Promise.all([
-    ...['init', 'fenced', 'moving'].map((name) => rm(join(files.folder, name), { force: true })),
+    ...['init', 'fenced', 'moving', ...NBD_FILES].map((name) => rm(join(files.folder, name), { force: true })),
     ...[files.earlyLog, files.consoleLog, `${files.consoleLog}.1`].map((path) => rm(path, { force: true })),
     spec.leaseEpoch === undefined
       ? rm(join(files.folder, 'leased'), { force: true })

@@ -19,7 +19,8 @@ export function diskNode({ spec, path, isBlockDevice, canBypassCache }: ReadyDis
   };
 }
 
-export const ioThreadId = (device: string): string => `io-${nodeName(device)}`;
+export const IO_THREAD_PREFIX = 'io-';
+export const ioThreadId = (device: string): string => `${IO_THREAD_PREFIX}${nodeName(device)}`;
 
 /** Serves a disk outside of QEMU's main loop. Undefined: the disk has none. */
 export const ioThread = ({ device, threads }: DiskSpec): QemuObject | undefined =>

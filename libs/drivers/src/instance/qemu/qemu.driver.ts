@@ -36,6 +36,7 @@ import type {
   StateKeeping,
 } from '../driver.js';
 import { boundDevice, pciSpecs } from '../host-device.js';
+import type { NbdAccess } from '../nbd.js';
 import { Proxies } from '../proxies/proxies.js';
 import { agentIsOffline } from './agent/agent-connections.js';
 import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
@@ -69,6 +70,9 @@ import { copyDisks, settleDisks } from './disk-switch.js';
 import { liveObstacle } from './live-obstacle.js';
 import { STANDING_STILL, statusOf, UNFINISHED } from './machine-status.js';
 import { dumpMemory } from './memory-dump.js';
+import { qemuNbdAccess } from './nbd/qemu-nbd-access.js';
+import { endSnapshot, isExported, refuseWhileExported } from './nbd/snapshot-server.js';
+import { nvramFile } from './nvram/nvram-file.js';
 import { PassedFunctions } from './passed-functions.js';
 import { type CommandLine, missesWritesToModules, SOCKETS } from './qemu-config.js';
 import { lookAtQemu, type QemuHost } from './qemu-host.js';
@@ -94,6 +98,8 @@ const MOVING = 'moving';
  */
 export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping {
   readonly type = 'virtual-machine';
+  readonly nvram = nvramFile;
+  readonly nbd: NbdAccess;
   private host: QemuHost | undefined;
   private events: DriverEvents | undefined;
   private readonly machines: KnownMachines;
@@ -111,6 +117,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       failing: (ref, isFailing) => this.events?.failing?.(ref, isFailing),
       stopped: (ref, target) => this.events?.stopped(ref, target),
     });
+    this.nbd = qemuNbdAccess(paths, this.machines);
   }
 
   async probe(): Promise<DriverProbe> {
@@ -310,6 +317,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     if (machine === undefined) return undefined;
     if (!(machine instanceof RunningMachine)) return { pid: machine.pid, isUnresponsive: true };
     machine.id = ref.id;
+    await endSnapshot(machine.monitor, filesOf(this.paths, ref.key).folder);
     const status = await statusOf(machine);
     // Its daemon died while it copied the memory. One that was moving may run elsewhere: whoever settles the move decides.
     if (STANDING_STILL.has(status) && !(await this.isMoving(ref))) {
@@ -380,7 +388,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     machine.needsNewProcess = true;
     await Undo.run(async (undo) => {
       await changeDisks(live, diskChanges(before.disks ?? [], after.disks ?? []), readyWhileRunning(this.paths, after), undo);
-      await live.growDisks(after.disks ?? []);
+      // QEMU cannot resize an exported disk: a custom volume that has grown waits for the next update.
+      if (!isExported(filesOf(this.paths, after.key).folder)) await live.growDisks(after.disks ?? []);
       const shares = mountChanges(before.mounts, after.mounts);
       await changeShares({ live, helpers: this.helpersOf(after), folder: filesOf(this.paths, after.key).folder }, shares, undo);
       if (shares.removed.length + shares.added.length > 0) await this.agents?.followMounts(after);
@@ -519,6 +528,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
    * @returns Lets it go on.
    */
   private async savable(machine: RunningMachine, spec: InstanceSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
+    refuseWhileExported(filesOf(this.paths, spec.key).folder);
     const bound = spec.mounts[0]?.device ?? boundDevice(spec);
     if (bound !== undefined)
       throw new Fault(

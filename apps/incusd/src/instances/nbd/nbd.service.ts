@@ -1,0 +1,151 @@
+import type { Duplex } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { quote } from '@incus/api/go-text.js';
+import { conflict, type Fault, invalid, notImplemented } from '@incus/base/fault.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { NbdExport, NbdServer } from '@incus/drivers/instance/nbd.js';
+import type { Caller } from '../../access/caller.js';
+import { Log } from '../../log.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import type { NamedVolume } from '../../storage/volume-names.js';
+import { VolumeTurns } from '../../storage/volume-turns.js';
+import type { NbdLock } from '../../volumes/nbd-lock.js';
+import { type Activity, InstanceRuntime } from '../instance-runtime.js';
+import { extraDisks } from '../instance-spec.js';
+import { InstancesService } from '../instances.service.js';
+import { SpecBuilder } from '../spec-builder.js';
+import { BlockVolumes, rootOf } from './block-volumes.js';
+import { NbdSession, noSession } from './nbd-session.js';
+
+/** Activities that are refused during a session. A running machine can always be stopped, which ends its session. */
+const REFUSED_RUNNING: readonly Activity[] = ['export', 'delete', 'rename', 'restore', 'move'];
+const REFUSED_STOPPED: readonly Activity[] = [...REFUSED_RUNNING, 'start', 'restart'];
+const REFUSED_WRITABLE: readonly Activity[] = [...REFUSED_STOPPED, 'snapshot'];
+
+/** A QEMU that hangs must not keep the daemon from stopping; the next daemon cleans up. */
+const STOP_WAIT_MS = 5_000;
+
+const changed = (): Fault => conflict('The instance was started, stopped or changed during the request; retry');
+
+/** NBD connections to block volumes and to the disks of running machines. The caller closes the connection. */
+@Injectable()
+export class NbdService {
+  private readonly sessions = new Set<NbdSession>();
+  /** Sessions with all disks of a machine, which further clients can join. By instance id. */
+  private readonly joinable = new Map<number, NbdSession>();
+
+  constructor(
+    @Inject(BlockVolumes) private readonly volumes: BlockVolumes,
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @InstanceVolumes private readonly pools: InstanceVolumes,
+    @Log private readonly log: Log,
+  ) {}
+
+  async stop(): Promise<void> {
+    const ended = Promise.all([...this.sessions].map((session) => session.end()));
+    await Promise.race([ended, pause(STOP_WAIT_MS, undefined, { ref: false })]);
+  }
+
+  /** Each disk is an export with the name of its device. @param reuse Joins the open session, and sees its point in time. */
+  async connectInstance(caller: Caller, name: string, reuse: boolean): Promise<Duplex> {
+    const found = await this.instances.record(caller, name);
+    this.volumes.access(found.type);
+    if (reuse) {
+      // The first client may still be waiting for its turn.
+      if (!this.joinable.has(found.id)) await this.runtime.untilFree(found.id);
+      const session = this.joinable.get(found.id);
+      if (session === undefined) throw noSession();
+      return session.connect();
+    }
+    return this.inTurn(found, (instance) => {
+      if (!this.runtime.isRunning(instance.id)) throw invalid('Exporting all disks over NBD is only available on running instances');
+      // Generated drives are no data of the guest, and that of the agent holds its key.
+      const extra = extraDisks(instance.expandedDevices).filter(([, { pool, source = '' }]) => pool || source.startsWith('/'));
+      const exports = [rootOf(instance).device, ...extra.map(([device]) => device)].map((device) => ({ device, name: device }));
+      const session = this.openSnapshot(instance, exports);
+      this.joinable.set(instance.id, session);
+      return session.connect();
+    });
+  }
+
+  /** The volume is the default export. */
+  async connectVolume(caller: Caller, named: NamedVolume, isWritable: boolean): Promise<Duplex> {
+    const found = await this.volumes.find(caller, named);
+    const user = found.type === 'custom' ? this.volumes.runningAttachment(found) : this.volumes.attachments(found)[0];
+    if (user === undefined)
+      return this.turns.run(found, async () => this.connectUnused(await this.volumes.find(caller, named), isWritable));
+    return this.inTurn(user.instance, async (instance) => {
+      const volume = await this.volumes.find(caller, named);
+      const running = this.volumes.runningAttachment(volume);
+      if (running === undefined && volume.type !== 'custom') return this.connectStopped(instance, volume, isWritable);
+      if (running?.instance.id !== instance.id) throw changed();
+      if (isWritable) throw invalid('Writable NBD requires the instance be stopped');
+      return this.openSnapshot(instance, [{ device: running.device, name: '' }]).connect();
+    });
+  }
+
+  private connectStopped(instance: InstanceRecord, root: StorageVolumeRecord, isWritable: boolean): Promise<Duplex> {
+    if (isWritable) refuseSavedState(instance);
+    const lock = this.runtime.lockForNbd(instance, isWritable ? REFUSED_WRITABLE : REFUSED_STOPPED);
+    return this.open(lock, this.serveDisk(root, isWritable), root.name).connect();
+  }
+
+  /** A custom volume that no running machine has. Called in the volume's turn. */
+  private connectUnused(volume: StorageVolumeRecord, isWritable: boolean): Promise<Duplex> {
+    // The lock is this member's: another one could start an instance with the volume.
+    if (isWritable && this.pools.isShared(volume)) throw notImplemented('writable NBD for custom volumes in pools that members share');
+    const lock = this.turns.lockForNbd(volume);
+    const serve = async (): Promise<NbdServer> => {
+      // A start or a hot-plug may have looked up the volume before it was locked.
+      const attached = this.volumes.attachments(volume).map(({ instance }) => instance.id);
+      const updating = this.runtime.runningIds().filter((id) => this.runtime.activity(id) === 'update');
+      await Promise.all([...attached, ...updating].map((id) => this.runtime.untilFree(id)));
+      if (this.volumes.runningAttachment(volume) !== undefined) throw changed();
+      if (isWritable) for (const { instance } of this.volumes.attachments(volume)) refuseSavedState(instance);
+      return this.serveDisk(volume, isWritable);
+    };
+    return this.open(lock, serve(), volume.name).connect();
+  }
+
+  private async serveDisk(volume: StorageVolumeRecord, isWritable: boolean): Promise<NbdServer> {
+    return this.volumes.access('virtual-machine').serveDisk(await this.volumes.disk(volume), isWritable);
+  }
+
+  private openSnapshot(instance: InstanceRecord, exports: readonly NbdExport[]): NbdSession {
+    const server = this.volumes.access(instance.type).serveSnapshot(this.specs.known(instance), exports);
+    const lock = this.runtime.lockForNbd(instance, REFUSED_RUNNING);
+    const session = this.open(lock, server, instance.name);
+    // A client that does not read would not notice the end of the machine.
+    const stopWatching = this.runtime.onChange(() => void (this.runtime.isRunning(instance.id) || session.end()));
+    void lock.released.then(() => {
+      stopWatching();
+      this.joinable.delete(instance.id);
+    });
+    return session;
+  }
+
+  private open(lock: NbdLock, server: Promise<NbdServer>, source: string): NbdSession {
+    const session = new NbdSession(lock, server, (error) => this.log.warn({ err: error, source }, 'NBD export failed'));
+    this.sessions.add(session);
+    void lock.released.then(() => this.sessions.delete(session));
+    return session;
+  }
+
+  private inTurn(given: InstanceRecord, work: (instance: InstanceRecord) => Promise<Duplex>): Promise<Duplex> {
+    return this.runtime.exclusiveSoon(given.id, 'export', async () => {
+      const instance = await this.instances.record(given, given.name);
+      if (instance.id !== given.id) throw changed();
+      return work(instance);
+    });
+  }
+}
+
+/** The saved memory holds the guest's view of its file systems, which would no longer match the disk. */
+function refuseSavedState({ name, stateful }: InstanceRecord): void {
+  if (stateful) throw invalid(`Writable NBD is not possible while instance ${quote(name)} has a saved state. Start it and shut it down`);
+}

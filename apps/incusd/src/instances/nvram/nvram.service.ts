@@ -1,0 +1,60 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid } from '@incus/base/fault.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { hasNvram, type Nvram, type UefiVariable, variableKey } from '@incus/drivers/instance/nvram.js';
+import type { Caller } from '../../access/caller.js';
+import { InstanceRuntime } from '../instance-runtime.js';
+import { InstancesService } from '../instances.service.js';
+import { SpecBuilder } from '../spec-builder.js';
+
+/** The UEFI variables of virtual machines. */
+@Injectable()
+export class NvramService {
+  constructor(
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+  ) {}
+
+  list(caller: Caller, name: string): Promise<UefiVariable[]> {
+    return this.inTurn(caller, name, (nvram, instance) => nvram.read(this.specs.known(instance), this.runtime.isRunning(instance.id)));
+  }
+
+  /** All or nothing. An empty value deletes its variable, as in UEFI. @param edit Changes the variables, which it gets by their keys. */
+  change<T>(caller: Caller, name: string, edit: (variables: Map<string, UefiVariable>) => T): Promise<T> {
+    return this.inTurn(caller, name, async (nvram, instance) => {
+      this.requireOff(instance);
+      const spec = this.specs.known(instance);
+      const variables = new Map((await nvram.read(spec, false)).map((variable) => [variableKey(variable), variable]));
+      const result = edit(variables);
+      const kept = [...variables.values()].filter(({ value }) => value.length > 0);
+      await nvram.write(spec, kept);
+      return result;
+    });
+  }
+
+  reset(caller: Caller, name: string): Promise<void> {
+    return this.inTurn(caller, name, (nvram, instance) => {
+      this.requireOff(instance);
+      return nvram.reset(this.specs.known(instance));
+    });
+  }
+
+  private requireOff(instance: InstanceRecord): void {
+    if (this.runtime.isRunning(instance.id)) throw invalid('UEFI variables cannot be modified on running VMs');
+    // The saved memory has its own copy of the flash, which QEMU writes back.
+    if (instance.stateful)
+      throw invalid('UEFI variables cannot be modified while the instance has a saved state. Start it and shut it down');
+  }
+
+  private async inTurn<T>(caller: Caller, name: string, work: (nvram: Nvram, instance: InstanceRecord) => Promise<T>): Promise<T> {
+    const { id, type } = await this.instances.record(caller, name);
+    const driver = this.runtime.driver(type);
+    if (!hasNvram(driver)) throw invalid('NVRAM operations are only supported for virtual machines');
+    return this.runtime.exclusiveSoon(id, 'update', async () => {
+      const instance = await this.instances.record(caller, name);
+      if (instance.id !== id) throw conflict('The instance was replaced during the request; retry');
+      return work(driver.nvram, instance);
+    });
+  }
+}

@@ -1,0 +1,33 @@
+import type { Duplex } from 'node:stream';
+import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/bitmap.js';
+import type { InstanceDriver, InstanceSpec } from './driver.js';
+
+/** An NBD server that only the daemon can reach. */
+export interface NbdServer {
+  connect(): Promise<Duplex>;
+  /** Ends all connections and removes everything that the server needed. @throws Fault, also when the server had to end early */
+  close(): Promise<void>;
+}
+
+export interface NbdExport {
+  /** Of the instance's configuration. */
+  readonly device: string;
+  /** That clients ask for; empty for the default export. */
+  readonly name: string;
+}
+
+/** Block access to disks by NBD, and dirty bitmaps on the disks of running machines. */
+export interface NbdAccess {
+  /** Serves a raw disk that no machine uses, for one connection. */
+  serveDisk(path: string, isWritable: boolean): Promise<NbdServer>;
+  /**
+   * Serves disks of a running machine read-only, all as they are at one moment, with their bitmaps. Devices that the machine does not
+   * have as disks are left out. A machine has one server at a time: the caller closes one before it asks for the next.
+   */
+  serveSnapshot(spec: InstanceSpec, exports: readonly NbdExport[]): Promise<NbdServer>;
+  bitmaps(spec: InstanceSpec, device: string): Promise<StorageVolumeBitmap[]>;
+  addBitmap(spec: InstanceSpec, device: string, bitmap: Omit<StorageVolumeBitmapsPost, 'persistent'>): Promise<void>;
+  removeBitmap(spec: InstanceSpec, device: string, name: string): Promise<void>;
+}
+
+export const hasNbd = (driver: InstanceDriver): driver is InstanceDriver & { readonly nbd: NbdAccess } => 'nbd' in driver;

@@ -1,0 +1,43 @@
+import { requireGuid } from '@incus/api/uefi-guids.js';
+import type { InstanceDriver, InstanceSpec } from './driver.js';
+
+export interface UefiVariable {
+  /** In lower case. */
+  readonly guid: string;
+  readonly name: string;
+  readonly attributes: number;
+  readonly value: Buffer;
+  /** Of the last authenticated write: the 16 bytes of an `EFI_TIME`, all zero for none. */
+  readonly time: Buffer;
+  /** The firmware's counter and key for count-based authentication. They are only preserved. */
+  readonly monotonicCount?: bigint;
+  readonly keyIndex?: number;
+}
+
+/** The UEFI variables of virtual machines. The caller keeps a stopped machine from starting during a call. */
+export interface Nvram {
+  /** A stopped machine without variables gets the firmware's defaults. @throws Fault `invalid` without UEFI, or for a damaged store */
+  read(spec: InstanceSpec, isRunning: boolean): Promise<UefiVariable[]>;
+  /** Replaces all variables of a stopped machine atomically. @throws Fault `invalid` when they do not fit */
+  write(spec: InstanceSpec, variables: readonly UefiVariable[]): Promise<void>;
+  /** Gives a stopped machine the firmware's defaults. */
+  reset(spec: InstanceSpec): Promise<void>;
+}
+
+export const hasNvram = (driver: InstanceDriver): driver is InstanceDriver & { readonly nvram: Nvram } => 'nvram' in driver;
+
+/** Identifies a variable in its store. */
+export const variableKey = ({ guid, name }: Pick<UefiVariable, 'guid' | 'name'>): string => `${guid}:${name}`;
+
+/** UEFI stores the first three groups of a GUID little-endian. */
+const GUID_ORDER = [3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15];
+const swapped = (bytes: Buffer, at: number): Buffer => Buffer.from(GUID_ORDER.map((index) => bytes.readUInt8(at + index)));
+
+/** @throws RangeError beyond the end */
+export const readGuid = (bytes: Buffer, at: number): string =>
+  swapped(bytes, at)
+    .toString('hex')
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+
+/** @throws Fault `invalid` */
+export const guidBytes = (guid: string): Buffer => swapped(Buffer.from(requireGuid(guid).replaceAll('-', ''), 'hex'), 0);
