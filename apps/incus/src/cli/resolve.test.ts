@@ -11,7 +11,7 @@ const leaf = (name: string, aliases: string[] = []) =>
 const tree = group({
   name: 'config',
   short: '',
-  commands: [leaf('get'), group({ name: 'device', short: '', commands: [leaf('add', ['create'])] })],
+  commands: [leaf('get'), group({ name: 'device', short: '', commands: [leaf('add', ['create']), leaf('remove', ['rm'])] })],
 });
 const found = (...argv: string[]): string => {
   const { path, argv: rest } = resolve(tree, argv, GLOBAL_FLAGS);
@@ -21,6 +21,7 @@ const found = (...argv: string[]): string => {
 test('groups are walked down by names and aliases, whatever flags stand between', () => {
   expect(found('get', 'c1', 'key')).toBe('config get: c1 key');
   expect(found('--project', 'device', 'device', '-q', 'create', 'c1')).toBe('config device add: --project device -q c1');
+  expect(found('device', 'delete', 'c1')).toBe('config device remove: c1');
   expect(found('device', 'nope')).toBe('config device: nope');
 });
 

@@ -37,6 +37,10 @@ export function without(flags: FlagSet, argv: readonly string[], name: string): 
 export const findCommand = <C extends { name: string; aliases?: readonly string[] }>(commands: readonly C[], name: string): C | undefined =>
   commands.find((command) => command.name === name) ?? commands.find((command) => command.aliases?.includes(name));
 
+/** As in Incus 7.0, `remove` and `delete` stand for each other. Not at the top, where users may have aliases of these names. */
+const findSubcommand = (commands: readonly Command[], name: string): Command | undefined =>
+  findCommand(commands, name) ?? (name === 'remove' || name === 'delete' ? findCommand(commands, 'rm') : undefined);
+
 export interface Resolved {
   /** From the top-level command down to the one that was named. */
   readonly path: readonly Command[];
@@ -50,7 +54,7 @@ export function resolve(top: Command, argv: readonly string[], inherited: FlagSe
   for (let current = top; ; ) {
     const flags = { ...inherited, ...current.flags };
     const [word] = stripFlags(flags, rest);
-    const next = word === undefined ? undefined : findCommand(current.commands, word);
+    const next = word === undefined ? undefined : findSubcommand(current.commands, word);
     if (next === undefined) return { path, argv: rest };
     rest = without(flags, rest, word!);
     path.push(next);
