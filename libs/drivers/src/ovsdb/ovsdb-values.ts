@@ -54,7 +54,8 @@ const onlyMember = (value: OvsdbValue): OvsdbValue =>
 /** One text for equal values, whatever their order and form on the wire. */
 export function valueText(value: OvsdbValue): string {
   if (!Array.isArray(value)) return JSON.stringify(value);
-  if (value[0] === 'map')
+  // The server leaves out empty maps as it does empty sets.
+  if (value[0] === 'map' && value[1].length > 0)
     return `{${(value[1] as readonly (readonly [OvsdbAtom, OvsdbAtom])[])
       .map((pair) => pair.map((atom) => JSON.stringify(atom)).join(':'))
       .sort()

@@ -20,6 +20,7 @@ test('a stream of objects is cut into messages wherever it is torn', () => {
 
 test('equal values have one text, whatever their form', () => {
   expect(valueText(['set', ['b', 'a']])).toBe(valueText(['set', ['a', 'b']]));
+  expect(valueText(['map', []])).toBe(valueText(['set', []]));
   expect(valueText(['set', ['a']])).toBe(valueText('a'));
   expect(
     valueText([
