@@ -74,7 +74,11 @@ parent_vlans() {
 ipvlan() {
   ip address add 192.0.2.1/24 dev office
   for mode in l3s l2; do
-    start c1 nictype=ipvlan parent=office mode=$mode ipv4.address=192.0.2.21 $([ $mode = l2 ] && echo ipv4.gateway=auto)
+    start c1 nictype=ipvlan parent=office mode=$mode ipv4.address=192.0.2.21 $([ $mode = l2 ] && echo ipv4.gateway=192.0.2.2 || echo ipv4.host_table=100)
+    case $mode in
+      l2) incus exec c1 -- ip route | grep 'default via 192.0.2.2' ;;
+      l3s) ip route show table 100 | grep 192.0.2.21 ;;
+    esac
     reaches c1 192.0.2.2
     drop c1
   done

@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import type { Warning } from '@incus/api/warning.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { until } from '../fixtures/until.js';
@@ -106,7 +107,7 @@ test('a routed instance is a neighbour of those on the parent, under its own add
   ok('config', 'device', 'add', 'r1', 'eth0', 'nic', ...routed);
   for (const family of [4, 6]) sh('sysctl', '-qw', `net.ipv${family}.conf.${card}.forwarding=0`);
   expect(fails('start', 'r1')).toContain(`Routed mode requires sysctl net.ipv4.conf.${card}.forwarding=1`);
-  for (const family of [4, 6]) sh('sysctl', '-qw', `net.ipv${family}.conf.all.forwarding=1`);
+  for (const family of [4, 6]) sh('sysctl', '-qw', `net.ipv${family}.conf.all.forwarding=1`, `net.ipv${family}.conf.${card}.forwarding=1`);
   ok('start', 'r1');
   expect(inFar(`ping -c1 -W3 ${near(50)}`)).toBe(true);
   expect(inFar(`ping -c1 -W3 ${near6(50)}`)).toBe(true);
@@ -116,8 +117,60 @@ test('a routed instance is a neighbour of those on the parent, under its own add
   ok('config', 'device', 'set', 'r1', 'eth0', `ipv4.address=${near(60)}`);
   expect(inFar(`ping -c1 -W3 ${near(60)}`)).toBe(true);
   expect(fails('config', 'device', 'set', 'r1', 'eth0', `ipv4.address=${near(2)}`)).toContain('in use on parent network');
+
+  const set = (option: string): string => ok('config', 'device', 'set', 'r1', 'eth0', option);
+  set('connected=false');
+  ok('restart', '-f', 'r1');
+  expect(inside('r1', 'cat /sys/class/net/eth0/carrier').trim()).toBe('0');
+  set('connected=true');
+  expect(inFar(`ping -c1 -W3 ${near(60)}`)).toBe(true);
+  set('attached=false');
+  expect(inside('r1', 'ls /sys/class/net')).not.toContain('eth0');
+  set('ipv4.host_tables=100,101');
+  set('attached=true');
+  expect(['100', '101', 'main'].map((table) => ip(`route show table ${table}`).includes(near(60)))).toEqual([true, true, false]);
   ok('delete', '-f', 'r1');
   expect(ip('neigh show proxy') + ip(`route show ${near(60)}`) + sh('nft', 'list', 'ruleset')).not.toMatch(/r1|proxy|\.60/);
+});
+
+test('instances share a physical network whose parent is a bridge', () => {
+  ip(`link add hb${tag} type bridge`);
+  try {
+    ok('network', 'create', 'shared', '--type=physical', `parent=hb${tag}`);
+    for (const name of ['s1', 's2']) ok('launch', 'busybox', name, '--network', 'shared');
+    expect(ip(`-o link show master hb${tag}`).trim().split('\n')).toHaveLength(2);
+    ok('delete', '-f', 's1', 's2');
+    ok('network', 'delete', 'shared');
+  } finally {
+    ip(`link delete hb${tag}`);
+  }
+});
+
+test.each(['physical', 'macvlan', 'sriov'])('a %s network shows its state, also while its parent is away', (type) => {
+  ip(`link add hb${tag} mtu 1410 type bridge`);
+  ok('network', 'create', 'shown', `--type=${type}`, `parent=hb${tag}`);
+  expect(ok('network', 'info', 'shown')).toContain('MTU: 1410');
+  expect(ok('network', 'list-leases', 'shown', '-f', 'csv') + ok('network', 'list-allocations', '-f', 'csv')).toBe('');
+  ip(`link delete hb${tag}`);
+  expect(ok('network', 'info', 'shown')).toContain('State: unavailable');
+  ok('network', 'delete', 'shown');
+});
+
+test('a warning says that a parent has no connection, until it has one again', async () => {
+  ok('network', 'create', 'office', '--type=macvlan', `parent=${card}`);
+  for (const [state, status] of [
+    ['down', 'new'],
+    ['up', 'resolved'],
+  ] as const) {
+    inFar(`ip link set ${wire} ${state}`);
+    await until(() => look(card).includes('state UP') === (state === 'up'), 5_000, `the cable to be ${state}`);
+    // It looks at its start, and else only four times a minute.
+    await daemon.stop();
+    await daemon.launch();
+    const warnings = (): Warning[] => JSON.parse(ok('query', '/1.0/warnings?recursion=1')) as Warning[];
+    await until(() => warnings().find((one) => one.last_message.includes(card))?.status === status, 5_000, `a ${status} warning`);
+  }
+  ok('network', 'delete', 'office');
 });
 
 test('what the kernel lacks is named, and nothing is left of the attempt', () => {

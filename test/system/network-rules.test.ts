@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -125,6 +125,33 @@ test('what comes to a forwarded address gets to its instance, over a restart of 
   expect(ok('network', 'list-allocations')).toContain(`${LISTEN}/32`);
   ok('network', 'forward', 'delete', bridge, LISTEN);
   expect(await answers()).toBe(false);
+});
+
+test('with snat, connections from a forwarded port leave from the forward, before the NAT of the network', () => {
+  const ports = [{ protocol: 'tcp', listen_port: '8081', target_port: '81', target_address: `${net}.12`, snat: true }];
+  const sh = (script: string): string => execFileSync('sh', ['-ec', script], { encoding: 'utf8' });
+  ok('network', 'set', bridge, 'ipv4.nat=true');
+  ok('query', '-X', 'POST', `/1.0/networks/${bridge}/forwards`, '-d', JSON.stringify({ listen_address: LISTEN, ports }));
+  // Nobody is behind this interface: the firewall counts what would go there.
+  sh(`ip link add out${tag} type bridge; ip addr add 203.0.113.1/24 dev out${tag}; ip link set out${tag} up
+    nft 'table ip seen { chain out { type filter hook postrouting priority 200; ip saddr ${LISTEN} tcp sport 8081 counter; }; }'`);
+  try {
+    const { pid } = JSON.parse(ok('query', '/1.0/instances/b/state')) as { pid: number };
+    spawnSync('nsenter', ['-t', String(pid), '-n', 'socat', '-', 'TCP:203.0.113.2:9,sourceport=81,connect-timeout=0.3']);
+    expect(sh('nft list table ip seen')).toMatch(/packets [1-9]/);
+  } finally {
+    sh(`nft delete table ip seen; ip link delete out${tag}`);
+  }
+});
+
+test('a bridge and new interfaces follow the pattern for MAC addresses; snooping can be switched off', () => {
+  const shown = (file: string): string => readFileSync(`/sys/class/net/${bridge}/${file}`, 'utf8').trim();
+  ok('config', 'set', 'network.hwaddr_pattern=02:11:22:xx:xx:xx');
+  ok('network', 'set', bridge, 'bridge.multicast_snooping=false');
+  expect([shown('address').slice(0, 8), shown('bridge/multicast_snooping')]).toEqual(['02:11:22', '0']);
+  ok('project', 'set', 'default', 'network.hwaddr_pattern=02:33:44:xx:xx:xx');
+  ok('init', '--empty', 'c', '--network', bridge);
+  expect(ok('config', 'get', 'c', 'volatile.eth0.hwaddr')).toMatch(/^02:33:44:/);
 });
 
 test('a firewall that drops what is forwarded is found, and is no more once it lets the bridge through', () => {

@@ -85,10 +85,27 @@ const missing = ovnMissing();
     await until(() => address() !== '', 30_000, 'an address');
     const before = address();
     await until(() => reaches(2, before), 15_000, 'the machine');
+    const ports = (): string[] => stack.nbctl('--bare', '--columns=_uuid', 'list', 'logical_switch_port').split('\n').toSorted();
+    const known = ports();
     daemon(0).ok(['move', 'v1', '--target', 'two']);
+    expect(ports()).toEqual(known);
     await until(() => reaches(2, before), 15_000, 'the machine where it is now');
     expect([inGuest('cat', '/tmp/file'), address()]).toEqual(['kept\n', before]);
+    for (const isConnected of [false, true]) {
+      daemon(0).ok(['config', 'device', 'set', 'v1', 'eth0', `connected=${isConnected}`]);
+      await until(
+        () => inGuest('cat', '/sys/class/net/eth0/carrier') === `${Number(isConnected)}\n`,
+        5_000,
+        'the guest to notice its cable',
+      );
+    }
     daemon(0).ok(['delete', '--force', 'v1']);
+  });
+
+  test('a fixed address is taken on all members', () => {
+    const fix = (name: string): string[] => ['config', 'device', 'set', name, 'eth0', `ipv4.address=${addressOf(0)}`];
+    daemon(0).ok(fix('c0'));
+    expect(daemon(1).incus(fix('c1')).stderr).toContain('already defined on another NIC');
   });
 
   test('when the gateway dies another member takes over, and what others say to each other goes on', async () => {

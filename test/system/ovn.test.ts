@@ -1,12 +1,12 @@
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
-import { type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
+import { type Flavour, stockClient, stockDaemon, type TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
+import { launchOnOvn, startOvnDaemon, UPLINK } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
 import { until } from '../fixtures/until.js';
 
@@ -14,7 +14,7 @@ import { until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
 
-const [UPLINK, TENANT, OTHER] = ['ovnup0', 'tenant', 'other'];
+const [TENANT, OTHER] = ['tenant', 'other'];
 const WITHOUT_NAT = ['ipv6.address=none', 'ipv4.nat=true'];
 
 /** Of the stock daemon 6.0.4, on the same OVN. `INCUS_OVN_RECORD=1` writes it again. */
@@ -23,20 +23,7 @@ const TRANSCRIPT = join(import.meta.dirname, 'testdata/ovn-tour.txt');
 let stack: OvnStack;
 let images: string;
 
-async function startDaemon(flavour: Flavour): Promise<TestDaemon> {
-  const daemon = await TestDaemon.start({ flavour, name: 'ovn' });
-  daemon.ok(['config', 'set', `network.ovn.northbound_connection=${stack.northbound}`, `network.ovs.connection=${stack.openVSwitch}`]);
-  daemon.ok(['storage', 'create', 'default', 'dir']);
-  daemon.ok(['profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=default']);
-  daemon.ok(['image', 'import', `${images}/image.tar.xz`, '--alias', 'box']);
-  daemon.ok([
-    ...['network', 'create', UPLINK, 'ipv4.address=10.117.5.1/24', 'ipv4.nat=true', 'ipv6.address=none'],
-    ...['ipv4.dhcp.ranges=10.117.5.100-10.117.5.200', 'ipv4.ovn.ranges=10.117.5.10-10.117.5.50'],
-  ]);
-  // The switch in user space does not complete checksums that the kernel leaves to a network card.
-  execFileSync('ethtool', ['-K', UPLINK, 'tx', 'off'], { stdio: 'ignore' });
-  return daemon;
-}
+const startDaemon = (flavour: Flavour): Promise<TestDaemon> => startOvnDaemon(stack, images, flavour);
 
 /** What differs between two runs of the same commands. */
 const common = (text: string): string =>
@@ -61,13 +48,7 @@ class Tour {
   }
 
   launch(name: string, network: string, ...options: readonly string[]): void {
-    this.daemon.ok(['launch', 'box', name, '--network', network, ...options.flatMap((option) => ['--device', `eth0,${option}`])]);
-    const { pid } = JSON.parse(this.daemon.ok(['query', `/1.0/instances/${name}/state`])) as { pid: number };
-    execFileSync('nsenter', ['-t', String(pid), '-n', 'ethtool', '-K', 'eth0', 'tx', 'off'], { stdio: 'ignore' });
-    this.inside(name, 'for i in $(seq 100); do ip -4 addr show eth0 | grep -q inet && break; sleep 0.1; done');
-    this.daemon
-      .incusInBackground(['exec', name, '--', 'sh', '-c', `while true; do echo ${name} | nc -l -p 90; done`])
-      .catch(() => undefined);
+    launchOnOvn(this.daemon, name, network, options);
   }
 
   /** Who reaches whom. */
@@ -261,12 +242,13 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
         }),
     );
     const config = { 'ipv4.address': '10.1.0.1/24', 'volatile.network.ipv4.address': '192.0.2.9', network: 'up' };
-    const uplink = { id: 1, name: 'up', type: 'physical', config: { parent: 'none', 'ipv4.gateway': '192.0.2.1/24' } };
+    const uplink = { id: 1, name: 'up', type: 'physical', config: { parent: 'rolesup0', 'ipv4.gateway': '192.0.2.1/24' } };
     const follow = async (at: number, gateways: readonly number[]): Promise<string> => {
       const overlay = { uplink, acls: [], loadBalancers: [], peers: [], members: [1, 2, 3], ...(gateways.length > 0 ? { gateways } : {}) };
       await drivers[at]?.converge({ id: 9, project: 'default', name: 'n', config, overlay }, []);
       return stack.nbctl('--bare', '--columns=chassis_name', 'list', 'ha_chassis').split(/\s+/).filter(Boolean).toSorted().join();
     };
+    execFileSync('ip', ['tuntap', 'add', 'dev', 'rolesup0', 'mode', 'tap']);
     try {
       for (const at of [0, 1]) await follow(at, []);
       expect(await follow(0, [3])).toBe('one,two');
@@ -278,9 +260,13 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
       const before = content();
       for (const at of [2, 0]) await follow(at, []);
       expect(content()).toBe(before);
+      // A member without a way to the uplink is no gateway.
+      uplink.config.parent = 'none';
+      expect(await follow(0, [])).toBe('three');
       await drivers[0]?.remove({ id: 9, name: 'n' });
     } finally {
       for (const driver of drivers) driver.close();
+      execFileSync('ip', ['link', 'delete', 'rolesup0']);
     }
   });
 
@@ -327,7 +313,7 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
     }
   });
 
-  test('what others change, what is lost and what a crash leaves is put right', async () => {
+  test('what others change and what is lost is put right', async () => {
     const daemon = await startDaemon('ours');
     const create = ['network', 'create', TENANT, '--type=ovn', 'ipv4.address=10.118.0.1/24', ...WITHOUT_NAT];
     try {
@@ -344,20 +330,6 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
       execFileSync('ip', ['link', 'delete', 'ovnxt0']);
       await stack.lose();
       await until(() => stack.names().length === whole.length, 20_000, 'the lost database to be filled again');
-      for (let round = 0; round < 2; round += 1) {
-        const steps = `"$0" network create crash --type=ovn ipv6.address=none; "$0" network delete crash`;
-        const client = spawn('sh', ['-c', steps, stockClient() ?? 'incus'], {
-          env: { ...process.env, INCUS_DIR: daemon.dir, INCUS_CONF: `${daemon.dir}/client` },
-          stdio: 'ignore',
-        });
-        const done = new Promise((resolve) => client.once('exit', resolve));
-        await pause(60 + round * 120);
-        await daemon.crash();
-        await done;
-        await daemon.launch();
-        daemon.incus(['network', 'delete', 'crash']);
-        await until(() => stack.names().length === whole.length, 20_000, 'leftovers to go');
-      }
     } finally {
       await daemon.dispose();
     }

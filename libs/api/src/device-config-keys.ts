@@ -1,14 +1,18 @@
 /** Options of every device kind of 6.0, as data. Rules that look at more than one option are in device-config.ts. */
 
+import { messageOf } from '@incus/base/fault.js';
 import { diskRatesError } from './disk-limits.js';
 import { octalMode } from './file-mode.js';
 import { parseInteger } from './go-text.js';
 import type { InstanceTypeName } from './instance.js';
 import { proxyAddressError } from './proxy-device.js';
+import { parseBitSize } from './units.js';
 import {
   type Check,
   anything,
+  inRange,
   isBool,
+  isCidr,
   isInterfaceName,
   isIpv4,
   isIpv4Network,
@@ -138,6 +142,7 @@ const NIC_CHECKS = {
   hwaddr: isMac,
   'io.bus': oneOf('virtio', 'usb'),
   'ipv4.address': isIpv4,
+  'ipv4.address.external': isIpv4,
   'ipv4.gateway': gateway,
   'ipv4.host_address': isIpv4,
   'ipv4.host_table': isUint32,
@@ -145,6 +150,7 @@ const NIC_CHECKS = {
   'ipv4.routes': listOf(isIpv4Network),
   'ipv4.routes.external': listOf(isIpv4Network),
   'ipv6.address': isIpv6,
+  'ipv6.address.external': isIpv6,
   'ipv6.gateway': gateway,
   'ipv6.host_address': isIpv6,
   'ipv6.host_table': isUint32,
@@ -244,6 +250,8 @@ const NIC_OPTIONS: Readonly<Record<Extract<DeviceKind, `nic-${string}`>, readonl
   'nic-ovn': [
     ...ACLS,
     'acceleration',
+    'ipv4.address.external',
+    'ipv6.address.external',
     'boot.priority',
     'host_name',
     'hwaddr',
@@ -267,6 +275,12 @@ const addressOrNone =
   (value) =>
     value === 'none' ? undefined : check(value);
 
+/** An address, with a prefix length or without. */
+const withPrefix =
+  (check: Check): Check =>
+  (value) =>
+    check(value.split('/')[0] ?? '') ?? (value.includes('/') ? isCidr(value) : undefined);
+
 /** Comma list of VLANs and ranges; empty items are passed over. */
 const vlanList: Check = (value) => {
   for (const item of value.split(',').map((each) => each.trim())) {
@@ -274,6 +288,16 @@ const vlanList: Check = (value) => {
     if (error !== undefined) return error;
   }
   return undefined;
+};
+
+/** OVN counts kilobits, in 32 bits. */
+const ovnRate: Check = (value) => {
+  try {
+    const kilobits = parseBitSize(value) / 1000;
+    return kilobits >= 1 && kilobits < 2 ** 32 ? undefined : 'Must be between 1kbit and 4Tbit';
+  } catch (error) {
+    return messageOf(error);
+  }
 };
 
 /** Where a kind reads an option otherwise than the others do. */
@@ -285,12 +309,30 @@ const NIC_OVERRIDES: Readonly<Partial<Record<DeviceKind, DeviceRules>>> = {
     'vlan.tagged': vlanList,
   },
   'nic-ipvlan': {
-    'ipv4.address': optional(listOf(isIpv4)),
-    'ipv6.address': optional(listOf(isIpv6)),
+    'ipv4.address': optional(listOf(withPrefix(isIpv4))),
+    'ipv4.gateway': optional((value) => gateway(value) && isIpv4(value)),
+    'ipv6.address': optional(listOf(withPrefix(isIpv6))),
+    'ipv6.gateway': optional((value) => gateway(value) && isIpv6(value)),
     mode: optional((value) => (value === 'l3s' || value === 'l2' ? undefined : 'Must be one of: l3s, l2')),
   },
-  'nic-routed': { 'ipv4.address': optional(listOf(isIpv4)), 'ipv6.address': optional(listOf(isIpv6)) },
-  'nic-ovn': { 'ipv4.address': optional(addressOrNone(isIpv4)), 'ipv6.address': optional(addressOrNone(isIpv6)) },
+  'nic-routed': {
+    'ipv4.address': optional(listOf(isIpv4)),
+    'ipv4.host_tables': optional(listOf(isUint32)),
+    'ipv6.address': optional(listOf(isIpv6)),
+    'ipv6.host_tables': optional(listOf(isUint32)),
+  },
+  'nic-sriov': { 'security.trusted': optional(isBool) },
+  'nic-ovn': {
+    'ipv4.address': optional(addressOrNone(isIpv4)),
+    'ipv6.address': optional(addressOrNone(isIpv6)),
+    'limits.egress': optional(ovnRate),
+    'limits.ingress': optional(ovnRate),
+    'limits.max': optional(ovnRate),
+    'limits.priority': optional(inRange(0, 32767)),
+    'security.ipv4_filtering': optional(isBool),
+    'security.ipv6_filtering': optional(isBool),
+    'security.mac_filtering': optional(isBool),
+  },
 };
 
 const GPU_RULES: DeviceRules = { id: oneLine, pci: optional(pciAddress), productid: optional(deviceId), vendorid: optional(deviceId) };
@@ -378,7 +420,9 @@ export function deviceRules(kind: DeviceKind, instanceType: InstanceTypeName): D
 }
 
 function nicRules(kind: keyof typeof NIC_OPTIONS, instanceType: InstanceTypeName): DeviceRules {
-  const rules: Record<string, Check> = {};
+  const rules: Record<string, Check> = { attached: optional(isBool) };
+  const hasCable = NIC_OPTIONS[kind].includes('host_name') || (kind === 'nic-macvlan' && instanceType !== 'container');
+  if (hasCable) rules['connected'] = optional(isBool);
   for (const option of NIC_OPTIONS[kind]) rules[option] = optional(NIC_CHECKS[option]);
   if (kind === 'nic-physical' && instanceType === 'virtual-machine') {
     delete rules.hwaddr;

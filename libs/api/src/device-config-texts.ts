@@ -32,6 +32,8 @@ const DISK: KeyTexts = {
 };
 
 const NIC: KeyTexts = {
+  attached: ['Whether the instance has the interface. A detached one keeps its addresses.', '`true`'],
+  connected: ['`false` is like a cable that is pulled out.', '`true`'],
   'boot.priority': ['Disks and interfaces with higher numbers boot first.', '`0`'],
   gvrp: ['Registers the VLAN with the switch.', '`false`'],
   host_name: ['Name of the device on the host.', 'chosen by the server'],
@@ -65,6 +67,7 @@ const NIC: KeyTexts = {
   'security.ipv6_filtering': ['Drops packets that the instance sends from a foreign IPv6 address.', '`false`'],
   'security.mac_filtering': ['Drops packets that the instance sends from a foreign MAC address.', '`false`'],
   'security.port_isolation': ['Blocks traffic between instances that have this option.', '`false`'],
+  'security.trusted': ['Lets the instance change the MAC address of its virtual function, and receive all packets.', 'as the card has it'],
   vlan: ['VLAN of the device.'],
   'vlan.tagged': ['Further VLANs that the instance may use, separated by commas.'],
 };
@@ -75,6 +78,7 @@ const routed = (version: 4 | 6, host: string): KeyTexts => ({
   [`ipv${version}.gateway`]: ['Whether the instance gets a default route: `auto` or `none`.', '`auto`'],
   [`ipv${version}.host_address`]: ['Address of the end on the host.', `\`${host}\``],
   [`ipv${version}.host_table`]: ['Further routing table of the host that gets the routes.'],
+  [`ipv${version}.host_tables`]: ['All routing tables of the host that get the routes, separated by commas.', '`254`, the main one'],
   [`ipv${version}.neighbor_probe`]: ['Checks before a start that nobody on the parent has the address.', '`true`'],
 });
 
@@ -160,7 +164,12 @@ export const DEVICE_TEXTS: Readonly<Partial<Record<DeviceKind, KeyTexts>>> = {
   disk: DISK,
   'nic-bridged': NIC,
   'nic-macvlan': NIC,
-  'nic-ovn': NIC,
+  'nic-ovn': {
+    ...NIC,
+    'ipv4.address.external': ['Address of a network forward that the instance is seen with outside.', 'that of the network'],
+    'ipv6.address.external': ['Address of a network forward that the instance is seen with outside.', 'that of the network'],
+    'limits.priority': ['Priority of the limits among the QoS rules of OVN, up to 32767.', '`100`'],
+  },
   'nic-ipvlan': IPVLAN,
   'nic-p2p': NIC,
   'nic-physical': { ...NIC, parent: ['Interface of the host that the instance gets. The host has it back when the instance stops.'] },

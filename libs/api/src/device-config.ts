@@ -200,12 +200,13 @@ function kindError(kind: DeviceKind, subject: Subject, context: DeviceContext): 
     case 'nic-macvlan':
     case 'nic-physical':
     case 'nic-sriov':
-    case 'nic-ipvlan':
     case 'nic-p2p':
     case 'nic-routed':
       return nicError(kind, subject, context);
+    case 'nic-ipvlan':
+      return nicError(kind, subject, context) ?? ipvlanError(subject.device);
     case 'nic-ovn':
-      return nicError(kind, subject, context) ?? ovnError(subject, context);
+      return nicError(kind, subject, context) ?? ovnError(subject, context) ?? promiscuousError(subject.device);
     case 'tpm':
     case 'pci': {
       const error = optionError(kind, subject.device, context);
@@ -352,6 +353,25 @@ function ovnError(subject: Subject, context: DeviceContext): string | undefined 
   if ((device['ipv4.address'] === 'none') !== (device['ipv6.address'] === 'none'))
     return "OVN doesn't support disabling IP allocation on only one protocol";
   return device['security.acls'] ? context.aclsError?.(device['security.acls'], network) : undefined;
+}
+
+/** Subnets and gateways are for mode `l2`, routing tables of the host for `l3s`. */
+function ipvlanError(device: Readonly<ConfigMap>): string | undefined {
+  const families = ['ipv4', 'ipv6'];
+  if (device.mode === 'l2')
+    return families.some((family) => device[`${family}.host_table`]) ? 'host_table option cannot be used in l2 mode' : undefined;
+  const isOnLink = families.some(
+    (family) => device[`${family}.address`]?.includes('/') === true || parseIp(device[`${family}.gateway`] ?? '') !== undefined,
+  );
+  return isOnLink ? 'Addresses with a prefix length, and addresses of gateways, need mode=l2' : undefined;
+}
+
+/** A filtered port of OVN gets only packets for its own addresses. */
+function promiscuousError(device: Readonly<ConfigMap>): string | undefined {
+  const filter = ['mac', 'ipv4', 'ipv6'].map((kind) => `security.${kind}_filtering`).find((option) => isTrue(device[option]));
+  return filter !== undefined && isTrue(device['security.promiscuous'])
+    ? `Cannot use ${quote(filter)} with "security.promiscuous"`
+    : undefined;
 }
 
 /** Rules for `nested`, which names the interface that carries this one. The carrier may come from a profile. */

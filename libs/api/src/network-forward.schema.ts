@@ -1,4 +1,4 @@
-import { configMap, list, patch, type Shape, struct, text } from './go-json.schema.js';
+import { configMap, flag, list, patch, type Shape, struct, text } from './go-json.schema.js';
 import type { NetworkForwardPort, NetworkForwardPut, NetworkForwardsPost } from './network-forward.js';
 
 const portFields = {
@@ -7,6 +7,7 @@ const portFields = {
   listen_port: text,
   target_port: text,
   target_address: text,
+  snat: flag,
 } satisfies Shape<NetworkForwardPort>;
 
 const putFields = {

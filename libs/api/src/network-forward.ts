@@ -8,6 +8,8 @@ export interface NetworkForwardPort {
   listen_port: string;
   target_port: string;
   target_address: string;
+  /** Connections from the target's ports leave from the forward's address and ports. */
+  snat?: boolean;
 }
 
 export interface NetworkForwardsPost extends NetworkForwardPut {

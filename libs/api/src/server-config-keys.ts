@@ -5,6 +5,7 @@ import { expiryError } from './expiry.js';
 import { parseIp } from './address.js';
 import { parseInteger, quote } from './go-text.js';
 import { type Check, inRange, isArchitecture, isBool, isIp, isIpv4, listOf, oneLine, oneOf, optional } from './value-checks.js';
+import { DEFAULT_MAC_PATTERN, isMacPattern } from './mac-pattern.js';
 
 export interface ServerConfigKey {
   readonly type: 'string' | 'bool' | 'int';
@@ -185,6 +186,7 @@ const KEYS = {
   'loki.loglevel': global({ default: 'info', check: logLevel }),
   'loki.types': global({ default: 'lifecycle,logging', check: optional(listOf(oneOf('lifecycle', 'logging', 'network-acl'))) }),
 
+  'network.hwaddr_pattern': global({ default: DEFAULT_MAC_PATTERN, check: optional(isMacPattern) }),
   'network.ovn.ca_cert': global(),
   'network.ovn.client_cert': global(),
   'network.ovn.client_key': global({ sensitive: true }),

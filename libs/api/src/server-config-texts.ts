@@ -86,6 +86,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'loki.loglevel': 'Least important level that is sent to Loki.',
   'loki.types': 'Types of events that are sent to Loki: `lifecycle`, `logging` and `network-acl`.',
 
+  'network.hwaddr_pattern': 'Form of the MAC addresses that the server chooses; each `x` stands for any digit.',
   'network.ovn.ca_cert': 'Certificate of the authority that signed that of OVN, in PEM.',
   'network.ovn.client_cert': 'Certificate that the server shows to OVN, in PEM.',
   'network.ovn.client_key': 'Key of `network.ovn.client_cert`, in PEM.',

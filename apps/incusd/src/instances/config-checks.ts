@@ -17,9 +17,11 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects.re
 import type { Store, View } from '@incus/db/store/store.js';
 import { namedAcls } from '../networks/acls/named-acls.js';
 import { forwardInTheWay } from '../networks/forwards/taken-addresses.js';
+import { requireExternalOfNic } from '../networks/ovn/external-addresses.js';
 import { Settings } from '../config/settings.js';
 import { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { devicesOfType } from './instance-spec.js';
 import { allowedGroupsOf, GROUP_KEY } from './placement-facts.js';
 import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../store.port.js';
@@ -70,6 +72,7 @@ interface Parts {
 
 /** What an instance says itself, and with its profiles. */
 interface Layers {
+  readonly name: string;
   readonly own: Parts;
   readonly expanded: Parts;
 }
@@ -106,7 +109,7 @@ export class ConfigChecks {
    * @param existing Devices that the instance has already, or brings along (`arriving`).
    * @throws Fault
    */
-  instance(type: InstanceType, given: Layers & { readonly name: string }, project: string, existing: DevicesMap = {}): void {
+  instance(type: InstanceType, given: Layers, project: string, existing: DevicesMap = {}): void {
     checkConfig(type, given);
     this.devices(type, given, project, existing);
   }
@@ -120,6 +123,10 @@ export class ConfigChecks {
   private devices(type: InstanceType, given: Layers, project: string, existing: DevicesMap): void {
     validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing });
     this.refuseForwarded(given.expanded.devices);
+    for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
+      naming(`Device validation failed for ${quote(device)}`, () =>
+        this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, existing[device])),
+      );
   }
 
   private refuseForwarded(devices: DevicesMap): void {

@@ -43,7 +43,7 @@ import { InstancePlaces } from './instance-places.js';
 import { InstanceRuntime } from './instance-runtime.js';
 import { instanceKey, rootDisk } from './instance-spec.js';
 import { refuseSharedName, refuseTakenAddresses } from './nic-conflicts.js';
-import { releaseAll, reservationsOf, reserveAll } from './nic-reservations.js';
+import { confirmAll, releaseAll, reservationsOf, reserveAll } from './nic-reservations.js';
 import { withOwnIdentity } from './own-identity.js';
 import { refuseDuplicates } from './requested-profiles.js';
 import { snapshotEvent } from './snapshots/snapshot-render.js';
@@ -79,7 +79,12 @@ export class InstanceChangeService implements EphemeralRemover {
       { type: current.type, name: current.name, ...expanded },
       { before: current.config, after: config },
     );
-    this.checks.change(current.type, { own: { config, devices: put.devices }, expanded }, current.project, current.expandedDevices);
+    this.checks.change(
+      current.type,
+      { own: { config, devices: put.devices }, expanded, name: current.name },
+      current.project,
+      current.expandedDevices,
+    );
     checkRootDisk(current, expanded.devices);
     requireDiskSources(view, current, expanded.devices, current.expandedDevices);
     const next: InstanceRecord = {
@@ -128,7 +133,13 @@ export class InstanceChangeService implements EphemeralRemover {
         return { before: current, after: this.preview(view, current, change(current)) };
       });
       await this.checks.raw(after.config);
-      const complete = withCloudInitId(before, await this.withNames(before, withVolatile(after)));
+      const complete = withCloudInitId(
+        before,
+        await this.withNames(
+          before,
+          this.store.readNow((view) => withVolatile(view, after)),
+        ),
+      );
       await Undo.run(async (undo) => {
         await this.followLive(before, complete);
         undo.add('restore the running configuration', () => this.followLive(complete, before));
@@ -136,6 +147,8 @@ export class InstanceChangeService implements EphemeralRemover {
       });
       this.guests.changed(before, complete);
       this.runtime.tellChange(id);
+      // A network that was compared with the database during the change has taken the reservations back.
+      if (!isDeepStrictEqual(before.expandedDevices, complete.expandedDevices)) await confirmAll(this.networks, complete);
     });
   }
 
@@ -163,7 +176,10 @@ export class InstanceChangeService implements EphemeralRemover {
     await this.runtime.exclusiveSoon(before.id, 'update', async () => {
       const current = this.store.readNow((view) => findInstanceById(view, before.id));
       if (current === undefined) return;
-      const complete = await this.withNames(before, withVolatile(current));
+      const complete = await this.withNames(
+        before,
+        this.store.readNow((view) => withVolatile(view, current)),
+      );
       const changes = configChanges(current.config, complete.config);
       if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
       await this.followLive({ ...before, name: current.name }, complete);
@@ -262,7 +278,7 @@ export class InstanceChangeService implements EphemeralRemover {
         });
       });
       // Names in DNS go by the instance's: what is known by the old one ends, now that nothing can fail any more.
-      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance) });
+      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance), isMoved: true });
     });
   }
 

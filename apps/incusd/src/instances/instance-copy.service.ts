@@ -212,7 +212,7 @@ export class InstanceCopyService {
       'volatile.idmap.next': idmapJson(this.idMaps.of(type, expanded.config)),
       'volatile.uuid': uuid,
       'volatile.uuid.generation': uuid,
-      ...missingVolatile(expanded.devices, expanded.config, randomMac),
+      ...missingVolatile(expanded.devices, expanded.config, () => randomMac(view, project.name)),
     });
     return {
       source,

@@ -179,7 +179,7 @@ export class InstanceCreateService {
         'volatile.last_state.idmap': '[]',
         'volatile.uuid': uuid,
         'volatile.uuid.generation': uuid,
-        ...missingVolatile(expanded.devices, expanded.config, randomMac),
+        ...missingVolatile(expanded.devices, expanded.config, () => this.store.readNow((view) => randomMac(view, chosen.project.name))),
       }),
     };
   }

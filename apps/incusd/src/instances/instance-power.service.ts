@@ -26,7 +26,7 @@ import { type Activity, InstanceRuntime } from './instance-runtime.js';
 import { idmapJson, interfaces } from './instance-spec.js';
 import { InstanceTemplates } from './instance-templates.js';
 import { refuseSharedName, refuseTakenAddresses } from './nic-conflicts.js';
-import { reservationsOf } from './nic-reservations.js';
+import { confirmAll } from './nic-reservations.js';
 import { StartupSnapshots } from './snapshots/startup-snapshots.port.js';
 import { SavedMemory } from './saved-memory.js';
 import { SpecBuilder } from './spec-builder.js';
@@ -188,8 +188,7 @@ export class InstancePowerService {
     const spec = await this.specs.complete(instance, leaseEpoch);
     const driver = this.runtime.driver(instance.type);
     // Nothing to undo: names and addresses are the instance's, whether it runs or not.
-    for (const { network, nic } of await reservationsOf(this.networks, instance))
-      await this.networks.reserve(instance.project, network, nic);
+    await confirmAll(this.networks, instance);
     await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
     await this.templates.applyPending(instance, spec);
     await this.snapshots.beforeStart(caller, instance, signal);
@@ -233,7 +232,7 @@ export class InstancePowerService {
    */
   private async withVolatile(given: InstanceRecord): Promise<InstanceRecord> {
     const current = await this.current(given);
-    const complete = withSocketId(withVolatile(current), () => this.store.readNow((view) => socketIdsOf(view, current.nodeId)));
+    const complete = this.store.readNow((view) => withSocketId(withVolatile(view, current), () => socketIdsOf(view, current.nodeId)));
     const changes = configChanges(current.config, complete.config);
     if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
     return this.specs.withHostNames(await this.withOwnIds(complete), this.store.readNow(hostNaming), () => undefined);

@@ -10,6 +10,7 @@ import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { InstanceRuntime } from './instance-runtime.js';
 import { devicesOfType, rootDisk } from './instance-spec.js';
 import { SpecBuilder } from './spec-builder.js';
+import { reservation } from './nic-reservations.js';
 
 const NO_MEMORY = { usage: 0, usage_peak: 0, total: 0, swap_usage: 0, swap_usage_peak: 0 };
 
@@ -73,7 +74,10 @@ export class InstanceStateService {
     const nics = devicesOfType(instance.expandedDevices, 'nic');
     const complete = Object.entries(network).map(async ([name, seen]) => {
       const nic = nics.find(([device]) => macOf(instance, device) === seen.hwaddr);
-      const addresses = nic === undefined ? [] : await this.networks.leased(instance.project, nic[1], seen.hwaddr);
+      const addresses =
+        nic === undefined
+          ? []
+          : await this.networks.leased(instance.project, nic[1], { ...reservation(instance, ...nic), hwaddr: seen.hwaddr });
       return [name, { ...seen, addresses }] as const;
     });
     return Object.fromEntries(await Promise.all(complete));

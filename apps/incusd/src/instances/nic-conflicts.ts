@@ -2,7 +2,7 @@ import { conflict, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import { instancesWithAddresses } from '@incus/db/repositories/nic-addresses.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findNetwork } from '@incus/db/repositories/networks.repository.js';
+import { findNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
@@ -12,7 +12,7 @@ import { type DeviceEntry, devicesOfType } from './instance-spec.js';
 type Device = Readonly<Record<string, string>>;
 
 /**
- * Interfaces of a bridge on one member must not share an address: neither would be reachable. As in Incus, instances may be made
+ * Interfaces of a bridge on one member, or of an OVN network, must not share an address. As in Incus, instances may be made
  * with what others have (copied, or brought back from a backup), but neither started with it nor given it later.
  *
  * @param isRival Whether it matters what another instance has.
@@ -52,9 +52,13 @@ export function refuseSharedName(view: View, instance: InstanceRecord, attempted
   }
 }
 
-function hasNames(view: View, { location }: InstanceRecord, network: string): boolean {
+function managed(view: View, { location }: InstanceRecord, network: string): NetworkRecord | undefined {
   const slash = network.indexOf('/');
-  const found = findNetwork(view, location, network.slice(0, slash), network.slice(slash + 1));
+  return findNetwork(view, location, network.slice(0, slash), network.slice(slash + 1));
+}
+
+function hasNames(view: View, instance: InstanceRecord, network: string): boolean {
+  const found = managed(view, instance, network);
   return found !== undefined && found.config['dns.mode'] !== 'none';
 }
 
@@ -69,13 +73,16 @@ function takenAddress(
   if (own.size === 0) return undefined;
   const network = networkOf(view, instance.project, nic);
   const uuid = instance.config['volatile.uuid'];
-  const others = instancesWithAddresses(view, instance.nodeId, [...own.keys()])
+  const isOverlay = managed(view, instance, network)?.type === 'ovn';
+  const others = instancesWithAddresses(view, isOverlay ? undefined : instance.nodeId, [...own.keys()])
     // On its way to another project or member it is there twice.
     .filter((other) => other.id !== instance.id && (uuid === undefined || other.config['volatile.uuid'] !== uuid) && isRival(other));
   for (const other of [instance, ...others])
     for (const [device, theirs] of bridgedNics(other)) {
       if (other === instance && device === name) continue;
-      if ((theirs['vlan'] ?? '') !== (nic['vlan'] ?? '') || networkOf(view, other.project, theirs) !== network) continue;
+      // VLANs of nested interfaces end at the switch of OVN.
+      const isApart = !isOverlay && (theirs['vlan'] ?? '') !== (nic['vlan'] ?? '');
+      if (isApart || networkOf(view, other.project, theirs) !== network) continue;
       const shared = [...addressesOf(other, device, theirs).keys()].find((address) => own.has(address));
       if (shared !== undefined) return own.get(shared);
     }

@@ -55,11 +55,16 @@ export async function reserveAll(
   for (const { network, nic } of await reservationsOf(networks, instance)) {
     const former = before.find((known) => isSameNic(known, { network, nic }))?.nic;
     undo.add(`restore the address reservations of ${nic.device}`, async () => {
-      if (former === undefined) await networks.release(instance.project, network, { ...nic, keepsLeases: true });
+      if (former === undefined) await networks.release(instance.project, network, { ...nic, keepsLeases: true, isMoved: true });
       else await networks.reserve(instance.project, network, former);
     });
     await networks.reserve(instance.project, network, former === undefined ? { ...nic, yields: true } : nic);
   }
+}
+
+/** As {@link reserveAll}, for interfaces that the database has: there is nothing to undo. */
+export async function confirmAll(networks: NicAttachments, instance: NicOwner): Promise<void> {
+  for (const { network, nic } of await reservationsOf(networks, instance)) await networks.reserve(instance.project, network, nic);
 }
 
 /** Whether both are about one interface, whatever its addresses are. */
@@ -75,7 +80,11 @@ export async function releaseAll(
   networks: NicAttachments,
   store: Store,
   instance: Pick<InstanceRecord, 'id' | 'nodeId' | 'project'>,
-  { gone, kept = [] }: { readonly gone: readonly Reservation[]; readonly kept?: readonly Reservation[] },
+  {
+    gone,
+    kept = [],
+    isMoved = false,
+  }: { readonly gone: readonly Reservation[]; readonly kept?: readonly Reservation[]; readonly isMoved?: boolean },
 ): Promise<void> {
   for (const reservation of gone) {
     const { network, nic } = reservation;
@@ -84,6 +93,6 @@ export async function releaseAll(
     const isShared = (): boolean =>
       store.readNow((view) => instancesWithAddresses(view, instance.nodeId, [nic.hwaddr])).some(({ id }) => id !== instance.id);
     const keepsLeases = kept.some((other) => other.nic.hwaddr === nic.hwaddr) || (nic.hwaddr !== '' && isShared());
-    await networks.release(instance.project, network, { ...nic, keepsLeases });
+    await networks.release(instance.project, network, { ...nic, keepsLeases, isMoved });
   }
 }

@@ -11,7 +11,7 @@ import { portName } from '@incus/drivers/network/ovn/ovn-names.js';
 import { type NicAttachment, NicAttachments } from '../networks/nic-attachments.port.js';
 import { Settings } from '../config/settings.js';
 import { FunctionChooser } from './function-chooser.js';
-import { interfaces } from './instance-spec.js';
+import { attachedInterfaces } from './attached-nics.js';
 import { nicLimits } from './nic-limits.js';
 import { reservation } from './nic-reservations.js';
 
@@ -50,6 +50,7 @@ export class NicSpecs {
     return {
       ...{ device, kind, name, hostName: hostNameOf(instance, device, nic), hwaddr: hwaddrOf(instance, device, nic) },
       ...{ parent: undefined, mtu: undefined, routes: [] },
+      ...(isFalse(nic['connected']) ? { isDisconnected: true } : {}),
     };
   }
 
@@ -59,7 +60,7 @@ export class NicSpecs {
    */
   async functions({ project, expandedDevices }: Owner, isNamed: (device: string) => boolean): Promise<ReadonlyMap<string, string>> {
     const chosen = new Map<string, string>();
-    for (const [device, configured] of interfaces(expandedDevices)) {
+    for (const [device, configured] of attachedInterfaces(expandedDevices)) {
       const nic = this.networks.onHost(project, configured);
       if (!isFunction(nic) || isNamed(device)) continue;
       try {
@@ -83,7 +84,8 @@ export class NicSpecs {
     const routes = ROUTES.flatMap((option) => listItems(nic[option]));
     if (isFunction(nic)) {
       const { parent = '', vlan = '' } = nic;
-      const virtualFunction = { parent, vlan: Number(vlan || '0'), isFiltered: isTrue(nic['security.mac_filtering']) };
+      const trust = nic['security.trusted'] ? { isTrusted: isTrue(nic['security.trusted']) } : {};
+      const virtualFunction = { parent, vlan: Number(vlan || '0'), isFiltered: isTrue(nic['security.mac_filtering']), ...trust };
       return { ...base, ...portAddressOf(nic), parent: base.hostName, virtualFunction };
     }
     if (WHOLE.has(base.kind)) {
@@ -100,7 +102,7 @@ export class NicSpecs {
     }
     const attachment = await this.networks.attachment(instance.project, nic);
     if (attachment.ovn !== undefined)
-      return { ...base, limits, mtu: base.mtu ?? attachment.mtu, ovnPort: await this.ovnPort(instance, base.device, nic, attachment) };
+      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: await this.ovnPort(instance, base.device, nic, attachment) };
     const vlans = portVlans(nic);
     return {
       ...base,
@@ -133,13 +135,26 @@ async function parentOf({ nictype, parent = '', vlan = '', gvrp = '' }: Device):
 
 const HOST_ADDRESSES = { ipv4: '169.254.0.1', ipv6: 'fe80::1' } as const;
 
+/** Of addresses of an ipvlan interface in mode `l2` that name none. */
+const L2_PREFIXES = { ipv4: 24, ipv6: 64 } as const;
+const MAIN_TABLE = '254';
+
+function hostTables(nic: Device, family: string): number[] {
+  const listed = listItems(nic[`${family}.host_tables`]);
+  return (listed.length > 0 ? listed : [...(nic['vrf'] ? [] : [MAIN_TABLE]), ...listItems(nic[`${family}.host_table`])]).map(Number);
+}
+
 function routedAddresses(nic: Device, uplink: string | undefined): RoutedAddresses {
   const isRouted = nic['nictype'] === 'routed';
   const families = (['ipv4', 'ipv6'] as const).filter((family) => listItems(nic[`${family}.address`]).length > 0);
   const number = (family: string): 4 | 6 => (family === 'ipv4' ? 4 : 6);
   const hostAddress = (family: 'ipv4' | 'ipv6'): string => nic[`${family}.host_address`] || HOST_ADDRESSES[family];
   return {
-    addresses: families.flatMap((family) => listItems(nic[`${family}.address`])),
+    addresses: families.flatMap((family) =>
+      listItems(nic[`${family}.address`]).map((address) =>
+        nic['mode'] === 'l2' && !address.includes('/') ? `${address}/${L2_PREFIXES[family]}` : address,
+      ),
+    ),
     gateways: families
       .filter((family) => nic[`${family}.gateway`] !== 'none' && (isRouted || nic['mode'] !== 'l2' || nic[`${family}.gateway`]))
       .map((family) => ({ family: number(family), via: isRouted ? hostAddress(family) : gatewayOf(nic[`${family}.gateway`]) })),
@@ -147,10 +162,7 @@ function routedAddresses(nic: Device, uplink: string | undefined): RoutedAddress
     routes: families.flatMap((family) => listItems(nic[`${family}.routes`])),
     uplink,
     probed: isRouted ? families.filter((family) => !isFalse(nic[`${family}.neighbor_probe`])).map(number) : [],
-    tables: families.flatMap((family) => {
-      const table = nic[`${family}.host_table`];
-      return table ? [{ family: number(family), table: Number(table) }] : [];
-    }),
+    tables: families.flatMap((family) => hostTables(nic, family).map((table) => ({ family: number(family), table }))),
     vrf: nic['vrf'] || undefined,
   };
 }

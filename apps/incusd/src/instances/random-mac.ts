@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { macOfPattern } from '@incus/api/mac-pattern.js';
+import type { View } from '@incus/db/store/store.js';
+import { macPatternOf } from '../networks/mac-patterns.js';
 
-/** Locally administered, under the prefix Incus uses. */
-export function randomMac(): string {
-  const tail = [...randomBytes(3)].map((byte) => byte.toString(16).padStart(2, '0'));
-  return `10:66:6a:${tail.join(':')}`;
-}
+/** For an interface of an instance in a project. */
+export const randomMac = (view: View, project: string): string => macOfPattern(randomBytes(6).toString('hex'), macPatternOf(view, project));

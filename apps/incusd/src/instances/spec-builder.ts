@@ -13,8 +13,8 @@ import { DiskSpecs, limitsOf } from './disk-specs.js';
 import { machineHardware } from './host-hardware.js';
 import { HostSources } from './host-sources.js';
 import { IdMaps } from './id-maps.js';
-import { buildSpec, extraDisks, hasGuestApi, instanceKey, interfaces, nicNames, rootDisk } from './instance-spec.js';
-import { isNested } from './nested-nics.js';
+import { buildSpec, extraDisks, hasGuestApi, instanceKey, nicNames, rootDisk } from './instance-spec.js';
+import { attachedInterfaces } from './attached-nics.js';
 import { NicSpecs } from './nic-specs.js';
 import { proxySpecs } from './proxy-specs.js';
 import { type HostNaming, withHostNames } from './volatile-keys.js';
@@ -69,7 +69,7 @@ export class SpecBuilder {
       : { ...(await this.disks.of(instance, volumePath)), ...(await machineHardware(this.host.hardware, instance)) };
     const names = nicNames(instance.expandedDevices, instance.expandedConfig);
     const nics: NicSpec[] = [];
-    const attached = interfaces(instance.expandedDevices).filter(([, nic]) => !isNested(nic));
+    const attached = attachedInterfaces(instance.expandedDevices);
     for (const [name, device] of attached) nics.push(await this.nics.complete(instance, name, device, names.get(name) ?? name));
     return buildSpec(instance, {
       volumePath,
@@ -84,9 +84,9 @@ export class SpecBuilder {
   /** Without looking anything up: enough to talk about an instance that already runs. */
   known(instance: InstanceRecord): InstanceSpec {
     const names = nicNames(instance.expandedDevices, instance.expandedConfig);
-    const nics = interfaces(instance.expandedDevices)
-      .filter(([, nic]) => !isNested(nic))
-      .map(([device, nic]) => this.nics.known(instance, device, nic, names.get(device) ?? device));
+    const nics = attachedInterfaces(instance.expandedDevices).map(([device, nic]) =>
+      this.nics.known(instance, device, nic, names.get(device) ?? device),
+    );
     return buildSpec(instance, {
       volumePath: this.volumes.path(this.volumeOf(instance)),
       idmap: this.idMaps.of(instance.type, instance.expandedConfig),

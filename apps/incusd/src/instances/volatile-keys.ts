@@ -1,4 +1,3 @@
-import { isNested } from './nested-nics.js';
 import { randomBytes, randomInt, randomUUID } from 'node:crypto';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { ServerConfigValues } from '@incus/api/server-config.js';
@@ -7,6 +6,8 @@ import { readServerConfig } from '@incus/db/repositories/server-config.repositor
 import { SOCKET_ID_KEY } from '@incus/db/repositories/socket-ids.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { isFalse } from '@incus/api/go-text.js';
+import { attachedInterfaces } from './attached-nics.js';
 import { interfaces, missingVolatile, nicNames } from './instance-spec.js';
 import { randomMac } from './random-mac.js';
 
@@ -14,10 +15,11 @@ import { randomMac } from './random-mac.js';
 export const READY_KEY = 'volatile.last_state.ready';
 
 /** With the volatile keys its devices want, without those of devices that are gone. */
-export function withVolatile(instance: InstanceRecord): InstanceRecord {
-  const missing = missingVolatile(instance.expandedDevices, instance.expandedConfig, randomMac);
+export function withVolatile(view: View, instance: InstanceRecord): InstanceRecord {
+  const missing = missingVolatile(instance.expandedDevices, instance.expandedConfig, () => randomMac(view, instance.project));
   const { expandedDevices } = instance;
   const names = {
+    detached: new Set(Object.keys(expandedDevices).filter((name) => isFalse(expandedDevices[name]?.['attached']))),
     devices: new Set(Object.keys(expandedDevices)),
     nics: new Set(interfaces(expandedDevices).map(([name]) => name)),
   };
@@ -60,8 +62,8 @@ export function withHostNames(instance: InstanceRecord, naming: HostNaming, know
     return naming === 'mac' && hwaddr !== '' ? `inc${hwaddr.replaceAll(':', '')}` : `veth${randomBytes(4).toString('hex')}`;
   };
   const names = Object.fromEntries(
-    interfaces(instance.expandedDevices)
-      .filter(([, nic]) => (nic['host_name'] ?? '') === '' && !isNested(nic))
+    attachedInterfaces(instance.expandedDevices)
+      .filter(([, nic]) => (nic['host_name'] ?? '') === '')
       .map(([device, nic]) => [`volatile.${device}.host_name`, known(device) ?? chosen(device, nic)] as const),
   );
   return { ...instance, config: { ...instance.config, ...names }, expandedConfig: { ...instance.expandedConfig, ...names } };
@@ -75,14 +77,17 @@ export function configChanges(before: ConfigMap, after: ConfigMap): Record<strin
 }
 
 interface DeviceNames {
+  /** A virtual function that such a device had is free for others. */
+  readonly detached: ReadonlySet<string>;
   readonly devices: ReadonlySet<string>;
   readonly nics: ReadonlySet<string>;
 }
 
 /** `volatile.DEVICE.*` of a device that is gone, or is no interface any more. */
-function isStale(key: string, { devices, nics }: DeviceNames): boolean {
+function isStale(key: string, { detached, devices, nics }: DeviceNames): boolean {
   const [, device, field] = /^volatile\.([^.]+)\.(hwaddr|host_name|name|last_state\..*)$/.exec(key) ?? [];
   if (device === undefined || field === undefined || ['last_state', 'idmap', 'uuid', 'cloud-init'].includes(device)) return false;
+  if (field === 'host_name' && detached.has(device)) return true;
   return !(field.startsWith('last_state.') ? devices : nics).has(device);
 }
 

@@ -5,6 +5,7 @@ import { listNetworkForwards } from '@incus/db/repositories/network-forwards.rep
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
+import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { type Caller, link } from '../access/caller.js';
 import { sees } from '../access/rights.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
@@ -12,7 +13,7 @@ import { StoreOf } from '../store.port.js';
 import { networkAllowed, scopeOf } from './network-access.js';
 import { NetworksService } from './networks.service.js';
 
-/** Which addresses are in use, and by what: subnets of networks, instances on them, forwards. */
+/** Which addresses are in use, and by what: subnets of networks, instances on them, forwards, load balancers. */
 @Injectable()
 export class NetworkAllocationsService {
   constructor(
@@ -44,7 +45,10 @@ export class NetworkAllocationsService {
     // Of the instances in the network's own project, as in the contract, unless they are not for the caller.
     const tenant = sees(caller, 'instance', project, '') ? project : caller.project;
     const leases = isParent ? [] : await this.networks.leases({ ...caller, project: tenant }, name);
-    const forwards = this.store.readNow((view) => listNetworkForwards(view, network.id));
+    const listeners = this.store.readNow((view) => [
+      ...listNetworkForwards(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'forward' })),
+      ...listLoadBalancers(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'load-balancer' })),
+    ]);
     return [
       ...own.map((address) => ({
         addresses: address,
@@ -67,12 +71,12 @@ export class NetworkAllocationsService {
           project: tenant,
         })),
       // What comes in is not hidden behind the network's address.
-      ...forwards.map(({ listenAddress }) => ({
+      ...listeners.map(({ listenAddress, kind }) => ({
         addresses: host(listenAddress),
         hwaddr: '',
         nat: false,
-        type: 'network-forward',
-        used_by: link(project, 'networks', name, 'forwards', listenAddress),
+        type: `network-${kind}`,
+        used_by: link(project, 'networks', name, `${kind}s`, listenAddress),
         network: name,
         project,
       })),

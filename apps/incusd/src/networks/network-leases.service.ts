@@ -1,11 +1,13 @@
 import { Injectable } from '@nestjs/common';
 import { pathEscape } from '@incus/api/go-url.js';
 import type { NetworkLease } from '@incus/api/network.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { Store } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
 import { NetworkNics } from './nic-attachments.port.js';
+import { StoreOf } from '../store.port.js';
 
 /** Others have this long to tell what their DHCP servers gave. */
 const ASK_MS = 5_000;
@@ -14,6 +16,7 @@ const ASK_MS = 5_000;
 @Injectable()
 export class NetworkLeases {
   constructor(
+    @StoreOf private readonly store: Store,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
     @NetworkNics private readonly nics: NetworkNics,
     @PeersOf private readonly peers: Peers,
@@ -37,6 +40,19 @@ export class NetworkLeases {
   async here(network: NetworkRecord, project: string): Promise<NetworkLease[]> {
     const known = this.nics.on(network.project, network.name).filter((nic) => nic.project === project);
     const leases = await networkDriver(this.drivers, network.type).leases(network, known, this.member());
-    return project === network.project ? leases : leases.filter((lease) => lease.type !== 'gateway');
+    return project === network.project ? [...leases, ...this.routersOn(network)] : leases.filter((lease) => lease.type !== 'gateway');
+  }
+
+  /** Addresses that OVN networks have on their uplink. */
+  private routersOn(uplink: NetworkRecord): NetworkLease[] {
+    if (uplink.type === 'ovn') return [];
+    return this.store
+      .readNow((view) => listNetworks(view, this.member(), undefined))
+      .filter(({ config }) => config['network'] === uplink.name)
+      .flatMap(({ project, name, config }) =>
+        ['ipv4', 'ipv6']
+          .flatMap((family) => config[`volatile.network.${family}.address`] ?? [])
+          .map((address) => ({ hostname: `${project}-${name}.uplink`, hwaddr: '', address, type: 'uplink', location: '' })),
+      );
   }
 }

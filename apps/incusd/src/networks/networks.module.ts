@@ -65,6 +65,7 @@ export const networkDriversProvider = {
           logDir: settings.paths.logs,
           macSeed: () => certificate.fingerprint,
           memberId: () => thisMember.id,
+          macPattern: (id) => ovn.macPattern(id),
           verbose: settings.debug,
           warn: (message) => log.warn(message),
         });
@@ -75,6 +76,7 @@ export const networkDriversProvider = {
       owner: () => ovn.owner,
       memberId: () => thisMember.id,
       macSeed: () => certificate.fingerprint,
+      macPattern: (id) => ovn.macPattern(id),
       onForeignChange: () => ovn.onForeignChange(),
       warn: (message) => log.warn(message),
     });

@@ -11,6 +11,7 @@ import { Log } from '../log.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
 import { AddressSetsHere } from './address-sets/address-sets-here.js';
+import { DEVICE_TABLES } from './device-tables.js';
 import { NetworkAvailability } from './network-availability.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
 import { NetworkMaker } from './network-maker.js';
@@ -80,7 +81,10 @@ export class NetworksReconciler {
           .map((network) => this.bringUp(network)),
       );
     if (this.availability.unavailable.size > 0) this.tryAgainLater();
-    const concerns = (commit: Commit): boolean => commit.changes.some(({ table }) => TABLES.has(table));
+    // Peers of an OVN network have the routes of its interfaces.
+    const concerns = ({ changes }: Commit): boolean =>
+      changes.some(({ table }) => TABLES.has(table)) ||
+      (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.here.all.some(({ type }) => type === 'ovn'));
     this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.reconcileInBackground()), {
       onGap: () => this.reconcileInBackground(),
     });

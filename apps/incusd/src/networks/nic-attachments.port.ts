@@ -35,7 +35,7 @@ export interface NicAttachments {
    */
   rules(project: string, device: Readonly<Record<string, string>>, nic: NicReservation): Promise<NicRules | undefined>;
   /** IPv4 addresses that the DHCP server of its network gave an interface: for guests that do not tell their addresses. */
-  leased(project: string, device: Readonly<Record<string, string>>, hwaddr: string): Promise<InstanceStateNetworkAddress[]>;
+  leased(project: string, device: Readonly<Record<string, string>>, nic: NicReservation): Promise<InstanceStateNetworkAddress[]>;
   /** Nothing to do, and no error, when the network has gone. */
   release(project: string, network: string, nic: NicRelease): Promise<void>;
 }

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/go-text.js';
@@ -21,7 +22,7 @@ import { namedAcls } from './acls/named-acls.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
 import { NetworkSpecs } from './network-specs.js';
 import { OvnSettings } from './ovn/ovn-settings.js';
-import type { NicAttachment, NicAttachments } from './nic-attachments.port.js';
+import { NetworkNics, type NicAttachment, type NicAttachments } from './nic-attachments.port.js';
 
 type Device = Readonly<Record<string, string>>;
 
@@ -35,6 +36,7 @@ export class NicAttachmentsService implements NicAttachments {
     @Inject(NetworkSpecs) private readonly specs: NetworkSpecs,
     @Inject(OvnSettings) private readonly ovn: OvnSettings,
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
+    @NetworkNics private readonly nics: NetworkNics,
   ) {}
 
   onHost(project: string, device: Device): Device {
@@ -43,7 +45,9 @@ export class NicAttachmentsService implements NicAttachments {
     const network = this.store.readNow((view) => findNetwork(view, this.member(), effectiveProject(view, project, 'networks'), name));
     if (network === undefined || !isParentNetworkType(network.type)) return device;
     const { parent = '', vlan = '', mtu = '', gvrp = '' } = network.config;
-    return { ...own, nictype: network.type, ...filled({ parent, vlan, mtu, gvrp }) };
+    // A bridge cannot be given away: instances become its ports.
+    const isBridge = network.type === 'physical' && existsSync(`/sys/class/net/${parent}/bridge`);
+    return { ...own, nictype: isBridge ? 'bridged' : network.type, ...filled({ parent, vlan, mtu, gvrp }) };
   }
 
   async managedNetwork(project: string, device: Device): Promise<string | undefined> {
@@ -72,14 +76,14 @@ export class NicAttachmentsService implements NicAttachments {
     return { parent, mtu: await mtuOf(parent), network: undefined, hairpin: false };
   }
 
-  async leased(project: string, device: Device, hwaddr: string): Promise<InstanceStateNetworkAddress[]> {
+  async leased(project: string, device: Device, nic: NicReservation): Promise<InstanceStateNetworkAddress[]> {
     const name = await this.managedNetwork(project, device);
     const network = name === undefined ? undefined : await this.store.read((view) => this.bridged(view, project, name));
     if (network === undefined) return [];
-    const nic = { hostname: '', hwaddr, ipv4: undefined, ipv6: undefined };
-    const leases = await networkDriver(this.drivers, network.type).leases(network, [nic], this.member());
+    const known = { ...nic, hostname: '', ipv4: undefined, ipv6: undefined };
+    const leases = await networkDriver(this.drivers, network.type).leases(network, [known], this.member());
     return leases
-      .filter((lease) => lease.hwaddr === hwaddr && !lease.address.includes(':'))
+      .filter((lease) => lease.hwaddr === nic.hwaddr && !lease.address.includes(':'))
       .map(({ address }) => ({ family: 'inet', address, netmask: network.config['ipv4.address']?.split('/')[1] ?? '', scope: 'global' }));
   }
 
@@ -109,7 +113,10 @@ export class NicAttachmentsService implements NicAttachments {
 
   async release(project: string, network: string, nic: NicRelease): Promise<void> {
     const found = await this.store.read((view) => this.bridged(view, project, network));
-    if (found !== undefined) await networkDriver(this.drivers, found.type).release(found, nic);
+    if (found === undefined) return;
+    const isSame = ({ portKey, device }: NicReservation): boolean => portKey === nic.portKey && device === nic.device;
+    if (found.type === 'ovn' && nic.isMoved === true && this.nics.on(found.project, found.name).some(isSame)) return;
+    await networkDriver(this.drivers, found.type).release(found, nic);
   }
 
   /** By name first in the networks the project uses, then among the default project's, where a `parent` is looked for. */

@@ -14,7 +14,7 @@ export function requireFreeParent(
   member: string,
   { project, name, type, config }: Omit<NetworkRecord, 'id' | 'state' | 'members' | 'description'>,
 ): void {
-  if (type !== 'physical') return;
+  if (type !== 'physical' || config['parent'] === 'none') return;
   const others = listNetworks(view, member, undefined).filter((other) => other.project !== project || other.name !== name);
   if (others.some((other) => other.members.some((one) => one.name === member) && sharesInterface(other.config, config)))
     throw invalid(`Parent interface ${quote(config['parent'] ?? '')} in use by another network`);

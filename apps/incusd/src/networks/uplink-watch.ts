@@ -28,6 +28,7 @@ export class UplinkWatch {
     if (this.settings.fake) return;
     this.timer = setInterval(() => void this.look(), LOOK_MS);
     this.timer.unref();
+    void this.look();
   }
 
   stop(): void {
@@ -40,7 +41,7 @@ export class UplinkWatch {
       for (const name of uplinksOf(network)) if (await isDown(name)) down.push(name);
       const message =
         down.length === 0 ? '' : `No connection on ${down.map((name) => `"${name}"`).join(' and ')} of network "${network.name}"`;
-      if (message === (this.reported.get(network.id) ?? '')) continue;
+      if (message === this.reported.get(network.id)) continue;
       const entity = { type: 'network', id: network.id } as const;
       if (message === '') this.warnings.resolve({ kind: 'uplinkDown', entity });
       else this.warnings.report({ kind: 'uplinkDown', message, entity });

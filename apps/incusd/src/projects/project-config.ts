@@ -16,6 +16,7 @@ import {
 } from '@incus/api/value-checks.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
 import { compressionError } from '@incus/drivers/image/image-pack.js';
+import { isMacPattern } from '@incus/api/mac-pattern.js';
 
 interface FeatureRules {
   /** Whether new projects have it unless they say otherwise. */
@@ -51,6 +52,7 @@ const LIMITS: Readonly<Record<string, Check>> = {
 };
 
 const RESTRICTIONS: Readonly<Record<string, Check>> = {
+  'network.hwaddr_pattern': optional(isMacPattern),
   restricted: optional(isBool),
   'restricted.backups': blockOr(),
   'restricted.cluster.groups': anything,

@@ -29,6 +29,7 @@ export const PROJECT_TEXTS: KeyTexts = {
   'limits.processes': ['Sum of `limits.processes` of all instances. Each instance then needs the key.', 'no limit'],
   'limits.virtual-machines': undefined,
 
+  'network.hwaddr_pattern': ['Form of the MAC addresses that the server chooses, such as `02:00:01:xx:xx:xx`.', 'that of the server'],
   restricted: ['Turns on the restrictions below.', '`false`'],
   'restricted.backups': allowed('backups can be made'),
   'restricted.cluster.groups': ['Cluster groups that instances may be put in, separated by commas.', 'all'],

@@ -8,9 +8,9 @@ const IS_ADDRESS = "c.key IN ('hwaddr', 'ipv4.address', 'ipv6.address') AND c.va
  * Instances of a member that mention one of the addresses for an interface, itself or through a profile. Only they are read:
  * this is asked at every start. Whether the interface has it in the end is for the caller to see.
  *
- * @param addresses Hardware and IP addresses, as they are written. @param nodeId Only its instances can get in each other's way.
+ * @param addresses Hardware and IP addresses, as they are written. @param nodeId Undefined: of all members.
  */
-export function instancesWithAddresses(view: View, nodeId: number, addresses: readonly string[]): InstanceRecord[] {
+export function instancesWithAddresses(view: View, nodeId: number | undefined, addresses: readonly string[]): InstanceRecord[] {
   const any = `(${addresses.map(() => '?').join(', ')})`;
   const rows = view.all<{ id: number }>(
     `SELECT c.instance_id AS id FROM instances_config c WHERE c.key GLOB 'volatile.*.hwaddr' AND c.value COLLATE NOCASE IN ${any}
@@ -21,7 +21,9 @@ export function instancesWithAddresses(view: View, nodeId: number, addresses: re
     ...addresses,
     ...addresses,
   );
-  return rows.flatMap(({ id }) => findInstanceById(view, id) ?? []).filter((instance) => instance.nodeId === nodeId);
+  return rows
+    .flatMap(({ id }) => findInstanceById(view, id) ?? [])
+    .filter((instance) => nodeId === undefined || instance.nodeId === nodeId);
 }
 
 /**

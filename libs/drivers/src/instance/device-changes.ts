@@ -38,7 +38,8 @@ export function nicChanges(before: readonly NicSpec[], after: readonly NicSpec[]
     a.hwaddr === b.hwaddr &&
     JSON.stringify([a.vlans, a.routed, a.parentVlan, a.portAddress]) === JSON.stringify([b.vlans, b.routed, b.parentVlan, b.portAddress]) &&
     // What an interface without a host side belongs to is given to it once.
-    (hasHostSide(a) || (a.parent === b.parent && a.mode === b.mode));
+    (hasHostSide(a) ||
+      (a.parent === b.parent && a.mode === b.mode && JSON.stringify(a.virtualFunction) === JSON.stringify(b.virtualFunction)));
   const adjusted = after.flatMap((nic) => {
     const old = before.find((candidate) => same(candidate, nic));
     return old === undefined || JSON.stringify(old) === JSON.stringify(nic) ? [] : [[old, nic] as const];

@@ -101,6 +101,8 @@ export interface NicSpec {
   /** What it sends may come back to it, as when it calls itself by a forwarded address. */
   readonly hairpin?: boolean;
   readonly limits?: NicLimitValues;
+  /** As if its cable were pulled out. */
+  readonly isDisconnected?: boolean;
   /** How macvlan or ipvlan interfaces of one parent reach each other. */
   readonly mode?: string;
   /** The parent is this VLAN, which is made where it is missing and removed with the last interface on it. */
@@ -129,6 +131,7 @@ export interface PortVlans {
 
 /** Single addresses that the host routes to an interface, instead of being in a network with it. */
 export interface RoutedAddresses {
+  /** Those of ipvlan in mode `l2` have a prefix length. */
   readonly addresses: readonly string[];
   /** Default routes inside: by an address, or where there is none by the interface itself. */
   readonly gateways: readonly { readonly family: 4 | 6; readonly via: string | undefined }[];
@@ -140,7 +143,7 @@ export interface RoutedAddresses {
   readonly uplink: string | undefined;
   /** Families whose addresses must not be in use there yet. */
   readonly probed: readonly (4 | 6)[];
-  /** Routing tables of the host that get the routes too. */
+  /** Routing tables of the host that get the routes, besides that of the VRF. */
   readonly tables: readonly { readonly family: 4 | 6; readonly table: number }[];
   readonly vrf: string | undefined;
 }

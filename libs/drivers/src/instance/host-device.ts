@@ -15,6 +15,8 @@ export interface VirtualFunctionSpec {
   readonly vlan: number;
   /** It sends with no other MAC address than its own. */
   readonly isFiltered: boolean;
+  /** It may change its MAC address, and receive all packets. Default: as the card has it. */
+  readonly isTrusted?: boolean;
   /** A virtual machine drives it, and finds its MAC address on the card. */
   readonly isPassed?: boolean;
 }

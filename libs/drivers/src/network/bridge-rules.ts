@@ -14,7 +14,7 @@ const ACL_ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;
 
 const addressOrMode = (check: Check): Check => is.optional((value) => (value === 'none' || value === 'auto' ? undefined : check(value)));
 
-/** Every key of a bridge in 6.0.4 apart from those with a name of the user's in them. */
+/** Every key of a bridge apart from those with a name of the user's in them. */
 export const BRIDGE_RULES: Readonly<Record<string, Check>> = {
   'bgp.ipv4.nexthop': is.optional(is.isIpv4),
   'bgp.ipv6.nexthop': is.optional(is.isIpv6),
@@ -22,6 +22,7 @@ export const BRIDGE_RULES: Readonly<Record<string, Check>> = {
   'bridge.external_interfaces': is.optional(externalInterfaces),
   'bridge.hwaddr': is.optional(is.isMac),
   'bridge.mtu': is.optional(is.isMtu),
+  'bridge.multicast_snooping': is.optional(is.isBool),
   'dns.domain': is.oneLine,
   'dns.mode': is.optional(is.oneOf('dynamic', 'managed', 'none')),
   'dns.nameservers': is.optional(is.listOf(is.isIp)),
@@ -52,6 +53,7 @@ export const BRIDGE_RULES: Readonly<Record<string, Check>> = {
   'ipv6.nat.address': is.optional(is.isIpv6),
   'ipv6.nat.order': is.optional(is.oneOf('before', 'after')),
   'ipv6.ovn.ranges': is.optional(is.listOf(is.isIpv6Range)),
+  'ipv6.ra': is.optional(is.isBool),
   'ipv6.routes': is.optional(is.listOf(is.isIpv6Network)),
   'ipv6.routing': is.optional(is.isBool),
   'raw.dnsmasq': configurationText,

@@ -37,6 +37,9 @@ export interface BridgeSettings {
   readonly dhcp4: { readonly ranges: readonly string[]; readonly expiry: string; readonly gateway: string; readonly routes: string };
   readonly dhcp6: { readonly ranges: readonly string[]; readonly expiry: string; readonly stateful: boolean };
   readonly dns: { readonly mode: DnsMode; readonly domain: string; readonly search: string; readonly nameservers: readonly IpAddress[] };
+  /** Whether it sends router advertisements. */
+  readonly advertises: boolean;
+  readonly snoopsMulticast: boolean;
   readonly rawDnsmasq: string;
 }
 
@@ -99,6 +102,8 @@ export function bridgeSettings(network: string, config: Readonly<Record<string, 
       search: get('dns.search').trim(),
       nameservers: listItems(get('dns.nameservers')).flatMap((text) => parseIp(text) ?? []),
     },
+    advertises: isTrueOrEmpty(get('ipv6.ra')),
+    snoopsMulticast: isTrueOrEmpty(get('bridge.multicast_snooping')),
     rawDnsmasq: get('raw.dnsmasq'),
   };
 }

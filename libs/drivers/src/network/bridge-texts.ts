@@ -30,6 +30,8 @@ export const BRIDGE_TEXTS: KeyTexts = {
     'Interfaces of the host that are part of the bridge, separated by commas; `vlan5/eth0/5` makes VLAN 5 of eth0.',
   ],
   'bridge.hwaddr': ['MAC address of the bridge.', 'chosen by the server'],
+  'bridge.multicast_snooping': ['Sends multicast only to instances that have joined its group.', '`true`'],
+  'ipv6.ra': ['Sends router advertisements.', '`true`'],
   'bridge.mtu': ['Largest packet, in bytes.', '1500, or 1400 with a tunnel'],
   'dns.domain': ['Domain of the names of instances.', '`incus`'],
   'dns.mode': [

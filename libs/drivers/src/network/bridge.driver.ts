@@ -4,6 +4,7 @@ import { access, chmod, mkdir, readdir, readFile, rename, rm, writeFile } from '
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
+import { macOfPattern } from '@incus/api/mac-pattern.js';
 import { enableForwarding4, enableForwarding6 } from '../host/forwarding.js';
 import { addLinks } from '../host/added-links.js';
 import { ipBatch, ipShow } from '../host/ip.js';
@@ -36,6 +37,8 @@ export interface BridgeDriverOptions {
   readonly logDir?: string;
   /** The cluster certificate's fingerprint: bridges get MAC addresses that are stable and differ between clusters. */
   readonly macSeed: () => string;
+  /** Of such addresses, by the network's id. */
+  readonly macPattern?: (network: number) => string | undefined;
   /** This member's id, for bridges whose MAC address must differ between members. */
   readonly memberId: () => number;
   /** Let dnsmasq log every lease. */
@@ -238,6 +241,9 @@ export class BridgeDriver implements NetworkDriver {
     await setSysctl(`net/ipv4/conf/${name}/promote_secondaries`, '1');
     // Instances hear of another MAC address at once, as when the server joins a cluster; else they miss the gateway for half a minute.
     await setSysctl(`net/ipv4/conf/${name}/arp_notify`, '1');
+    const snooping = `/sys/class/net/${name}/bridge/multicast_snooping`;
+    // Kernels without the file never snoop.
+    if (await exists(snooping)) await writeFile(snooping, settings.snoopsMulticast ? '1' : '0');
     const v6 = `net/ipv6/conf/${name}`;
     if ((await readSysctl(`${v6}/disable_ipv6`)) === undefined) {
       if (settings.ipv6 === undefined) return;
@@ -326,8 +332,8 @@ export class BridgeDriver implements NetworkDriver {
 
   private async stableMac({ id, name, config }: NetworkSpec): Promise<string> {
     const member = canShareMac(config) ? 0 : (await exists(this.ownMacMark(name))) ? this.options.memberId() : FIRST_MEMBER_ID;
-    const hash = createHash('sha256').update(`${this.options.macSeed()}.${member}.${id}`).digest();
-    return `10:66:6a:${[...hash.subarray(0, 3)].map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`;
+    const hash = createHash('sha256').update(`${this.options.macSeed()}.${member}.${id}`).digest('hex');
+    return macOfPattern(hash, this.options.macPattern?.(id));
   }
 
   private readonly warn = (message: string): void => this.options.warn?.(message);

@@ -71,3 +71,8 @@ describe('dnsmasq arguments', () => {
     expect(usesDnsmasq(bridgeSettings('br0', config))).toBe(needed);
   });
 });
+
+test.each(['true', 'false'])('with ipv6.ra=false and ipv6.dhcp=%s nothing makes dnsmasq advertise', (hasDhcp) => {
+  const settings = bridgeSettings('br0', { ...v6, 'ipv6.ra': 'false', 'ipv6.dhcp': hasDhcp });
+  expect(dnsmasqArgs('br0', settings, paths, as).join(' ')).not.toMatch(/--enable-ra|,ra-/);
+});

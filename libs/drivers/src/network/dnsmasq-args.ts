@@ -45,18 +45,18 @@ function ipv4Args(settings: BridgeSettings, paths: DnsmasqPaths): string[] {
 }
 
 function ipv6Args(name: string, settings: BridgeSettings, paths: DnsmasqPaths): string[] {
-  const { ipv4, ipv6, dhcp6, dns } = settings;
+  const { ipv4, ipv6, dhcp6, dns, advertises } = settings;
   if (ipv6 === undefined) return [];
-  const args = [`--listen-address=${gatewayText(ipv6)}`, '--enable-ra'];
+  const args = [`--listen-address=${gatewayText(ipv6)}`, ...(advertises ? ['--enable-ra'] : [])];
   if (!ipv6.dhcp) {
-    args.push('--dhcp-range', `::,constructor:${name},ra-only`);
+    if (advertises) args.push('--dhcp-range', `::,constructor:${name},ra-only`);
   } else {
     if (ipv4?.dhcp !== true) args.push(...dhcpBase(paths));
     if (dhcp6.stateful) {
       const whole = `${formatIp(nthAddress(ipv6.subnet, 2))}-${formatIp(nthAddress(ipv6.subnet, -1))}`;
       const ranges = dhcp6.ranges.length > 0 ? dhcp6.ranges : [whole];
       for (const range of ranges) args.push('--dhcp-range', `${rangeText(range)},${ipv6.subnet.prefix},${dhcp6.expiry}`);
-    } else {
+    } else if (advertises) {
       args.push('--dhcp-range', `::,constructor:${name},ra-stateless,ra-names`);
     }
   }

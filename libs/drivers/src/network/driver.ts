@@ -71,6 +71,8 @@ export type NicRelease = Pick<NicReservation, 'instanceKey' | 'device'> &
   Partial<Pick<NicReservation, 'hwaddr' | 'dnsName' | 'portKey'>> & {
     /** Only the reservation ends: what was leased to the interface by DHCP runs out by itself. */
     readonly keepsLeases?: boolean;
+    /** The instance may still exist under another name or on another member. Its port in OVN stays then. */
+    readonly isMoved?: boolean;
   };
 
 /** What is reserved for a NIC in the end. */

@@ -15,6 +15,7 @@ interface PortMap {
   readonly target: IpAddress;
   /** As many as `listen`, or one for all; none: the same ones. */
   readonly targetPorts: readonly number[];
+  readonly snat: boolean;
 }
 
 interface ForwardPlan {
@@ -103,7 +104,7 @@ function planPort(
   if (typeof targetPorts === 'string') throw invalid(`Invalid target port ${at}`);
   if (targetPorts.length > 1 && targetPorts.length !== listen.length)
     throw invalid(`Mismatch of listen port(s) and target port(s) count ${at}`);
-  return { protocol: port.protocol, listen, target, targetPorts };
+  return { protocol: port.protocol, listen, target, targetPorts, snat: port.snat === true };
 }
 
 /** Rules for what comes from elsewhere and from the host itself, and for what goes to the target from the target. */
@@ -136,6 +137,11 @@ function portLines(listen: IpAddress, map: PortMap): ForwardLines {
   };
   const reached = targetPorts.length === 0 ? map.listen : targetPorts;
   const snat = portRanges(reached).map((ports) => `${ip} saddr ${to} ${ip} daddr ${to} ${protocol} dport ${ports} masquerade`);
+  if (map.snat) {
+    const places = new Map(reached.map((port, index) => [port, `${formatIp(listen)} . ${map.listen[index] ?? port}`]));
+    const entries = [...places].map((entry) => entry.join(' : ')).join(', ');
+    snat.push(`${ip} saddr ${to} snat ${ip} addr . port to ${protocol} sport map { ${entries} }`);
+  }
   const isSame = map.listen.every((port, index) => port === reached[index]);
   if (isSame) return { dnat: portRanges(map.listen).map((ports) => line(ports, undefined)), snat };
   if (targetPorts.length === 1) return { dnat: portRanges(map.listen).map((ports) => line(ports, targetPorts[0])), snat };

@@ -34,6 +34,15 @@ export function parseCidr(text: string): IpInterface | undefined {
   return parsed === undefined ? undefined : { address: fromBytes(parsed.address), prefix: parsed.prefixLength };
 }
 
+/** An address as a network of its own. */
+export const hostSubnet = (address: IpAddress): IpInterface => ({ address, prefix: BITS[address.family] });
+
+/** A network, or a single address as one. */
+export function parseSubnet(text: string): IpInterface | undefined {
+  const address = parseIp(text);
+  return address === undefined ? parseCidr(text) : hostSubnet(address);
+}
+
 function formatV6(value: bigint): string {
   const groups = Array.from({ length: 8 }, (_, index) => Number((value >> BigInt(112 - 16 * index)) & 0xffffn));
   let bestStart = -1;

@@ -93,7 +93,8 @@ function forwardRulesets(name: string, { dnat, snat }: ForwardLines): string[] {
   return [
     ...chain(`fwdprert.${name}`, 'nat hook prerouting priority -100', dnat),
     ...chain(`fwdout.${name}`, 'nat hook output priority -100', dnat),
-    ...chain(`fwdpstrt.${name}`, 'nat hook postrouting priority 100', snat),
+    // Before the NAT of the whole network.
+    ...chain(`fwdpstrt.${name}`, 'nat hook postrouting priority 99', snat),
   ];
 }
 

@@ -5,7 +5,7 @@ import type { NetworkLoadBalancerState } from '@incus/api/network-load-balancer.
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
 import { OpenVSwitch } from '../ovsdb/open-vswitch.js';
 import { type OvsdbRemote, withOvsdb } from '../ovsdb/ovsdb-connection.js';
-import { referredRows, setStrings } from '../ovsdb/ovsdb-values.js';
+import { referredRows } from '../ovsdb/ovsdb-values.js';
 import { withAddresses, withSubnets } from './automatic-subnets.js';
 import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, ReservedAddresses } from './driver.js';
 import { type ExternalInterface, externalInterfacesOf } from './bridge-settings.js';
@@ -16,15 +16,15 @@ import { subnetsOf } from './ovn/ovn-addresses.js';
 import { tunnelMtu } from './ovn/ovn-mtu.js';
 import { ovnNames, portName } from './ovn/ovn-names.js';
 import { ruleRows } from './ovn/ovn-acl-rows.js';
-import { healthOf } from './ovn/ovn-balancer-rows.js';
-import type { OvnLoadBalancer, OvnNetwork, OvnPort } from './ovn/ovn-network.js';
+import { healthOf, probeRows } from './ovn/ovn-balancer-rows.js';
+import type { AddressedPort, OvnLoadBalancer, OvnNetwork, OvnPort } from './ovn/ovn-network.js';
 import { OvnTransits } from './ovn/ovn-transits.js';
 import { rowName } from './ovn/northbound-rows.js';
 import { networkRows } from './ovn/ovn-network-rows.js';
 import { addressesOf, singlePortRows } from './ovn/ovn-port-rows.js';
 import { checkOvnConfig } from './ovn/ovn-rules.js';
 import { hasTunnels, tunnelInterfaces } from './ovn/ovn-tunnels.js';
-import { PortAddressing } from './ovn/port-addresses.js';
+import { PortAddressing, withUniqueAddresses } from './ovn/port-addresses.js';
 import { routerMac } from './ovn/router-mac.js';
 import { connectUplink, disconnectUplinks } from './ovn/uplink-links.js';
 
@@ -40,7 +40,9 @@ export interface OvnDriverOptions {
   readonly memberId: () => number;
   /** The same on all members: routers get MAC addresses that are stable and differ between clusters. */
   readonly macSeed: () => string;
-  /** Somebody else changed the database of OVN. */
+  /** Of such addresses, by the network's id. */
+  readonly macPattern?: (network: number) => string | undefined;
+  /** The database of OVN may differ from the specifications, mostly because somebody else changed it. */
   readonly onForeignChange?: () => void;
   readonly warn?: (message: string) => void;
 }
@@ -96,11 +98,17 @@ export class OvnDriver implements NetworkDriver {
     this.validate(spec.name, spec.config);
     const uplink = spec.overlay?.uplink;
     await this.northbound.use();
-    if (uplink !== undefined) await connectUplink(this.openVSwitch, uplink);
-    const external = await this.externalOf(spec);
-    await this.apply(spec, reservations, external);
-    await this.connectExternal(spec, external);
-    await this.dropUplinks();
+    try {
+      if (uplink !== undefined) await connectUplink(this.openVSwitch, uplink);
+      const external = await this.externalOf(spec);
+      await this.apply(spec, reservations, external);
+      await this.connectExternal(spec, external);
+      await this.dropUplinks();
+    } catch (error) {
+      // The caller forgets a new network that failed: its rows and its way to the uplink have to be swept.
+      this.options.onForeignChange?.();
+      throw error;
+    }
   }
 
   async applyRules(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
@@ -112,7 +120,7 @@ export class OvnDriver implements NetworkDriver {
     const transits = await this.transits.linksOf(spec);
     await this.northbound.changeNetwork(spec.id, () =>
       networkRows({
-        ...this.networkOf(spec, reservations, name),
+        ...this.networkOf(spec, withUniqueAddresses(reservations), name),
         externalPorts: this.externalPorts(spec, external),
         transits: transits.map((link) => this.transits.current(link)),
       }),
@@ -170,9 +178,14 @@ export class OvnDriver implements NetworkDriver {
     let port: OvnPort | undefined;
     await this.northbound.use();
     await this.northbound.changePort(spec.id, portName(spec.id, nic), () => {
-      const network = this.networkOf(spec, [nic], '', this.addressesTaken(spec.id, nic));
+      const others = this.otherPorts(spec.id, nic);
+      const taken = [...others.map(({ ipv4 }) => ipv4), ...others.map(({ ipv6 }) => ipv6)].filter((address) => address !== undefined);
+      const network = this.networkOf(spec, withUniqueAddresses([nic], nic.yields === true ? taken : []), '', taken);
       port = network.ports[0];
-      return port === undefined ? [] : singlePortRows(network, port);
+      if (port === undefined) return [];
+      // Only a comparison of the whole network can give the other port a different address.
+      if (taken.includes(port.ipv4 ?? '') || taken.includes(port.ipv6 ?? '')) this.options.onForeignChange?.();
+      return [...singlePortRows(network, port), ...probeRows(network, ovnNames(spec.id), [port, ...others])];
     });
     return { ipv4: port?.ipv4, ipv6: port?.ipv6 };
   }
@@ -300,9 +313,11 @@ export class OvnDriver implements NetworkDriver {
       .map(({ nic, current }) => {
         const isBare = nic.config?.['ipv4.address'] === 'none' && nic.config['ipv6.address'] === 'none';
         const addresses = addressing.assign({ ...nic, ipv4: nic.ipv4, ipv6: nic.ipv6, isBare, current: current?.ipv4 ?? nic.formerIpv4 });
+        // A project's own network has only its instances, whose names differ without that of the project.
+        const dnsName = nic.dnsName.endsWith(`.${spec.project}`) ? nic.dnsName.slice(0, nic.dnsName.indexOf('.')) : nic.dnsName;
         const carrier = nic.config?.['nested'];
         return {
-          ...{ name: portName(id, nic), dnsName: nic.dnsName, hwaddr: nic.hwaddr, config: nic.config ?? {}, ...addresses },
+          ...{ name: portName(id, nic), dnsName, hwaddr: nic.hwaddr, config: nic.config ?? {}, ...addresses },
           ...(carrier ? { parent: portName(id, { ...nic, device: carrier }) } : {}),
         };
       });
@@ -322,6 +337,7 @@ export class OvnDriver implements NetworkDriver {
     const members = new Set(overlay?.members ?? []);
     const present = [...this.chassisOf(id)].filter(([member]) => members.has(member));
     const all = new Map([...present, [this.options.memberId(), own] as const]);
+    if (overlay?.uplink?.config['parent'] === 'none') all.delete(this.options.memberId());
     const wanted = [...all].filter(([member]) => overlay?.gateways?.includes(member) ?? true);
     // Each member adds itself: the former gateways stay until one of the new ones has done so.
     return (wanted.length === 0 ? present : wanted).map(([member, name]) => ({ member, name }));
@@ -329,19 +345,21 @@ export class OvnDriver implements NetworkDriver {
 
   private portRow(port: string): ReturnType<typeof addressesOf> | undefined {
     const row = this.northbound.rows.row('Logical_Switch_Port', this.northbound.rows.find('Logical_Switch_Port', port));
-    const [text] = setStrings(row?.['addresses']);
-    return text === undefined ? undefined : addressesOf(text);
+    return row && addressesOf(row);
   }
 
-  /** IPv4 addresses of all other interfaces of a network. */
-  private addressesTaken(id: number, nic: NicReservation): string[] {
+  /** All other interfaces of a network. */
+  private otherPorts(id: number, nic: NicReservation): AddressedPort[] {
     const { rows } = this.northbound;
     const ports = referredRows(rows.row('Logical_Switch', rows.find('Logical_Switch', ovnNames(id).insideSwitch))?.['ports']);
     const own = rows.find('Logical_Switch_Port', portName(id, nic));
-    return ports.flatMap((uuid) => {
-      const [text = ''] = uuid === own ? [] : setStrings(rows.row('Logical_Switch_Port', uuid)?.['addresses']);
-      return addressesOf(text).ipv4 ?? [];
-    });
+    return ports
+      .filter((uuid) => uuid !== own)
+      .map((uuid) => {
+        const row = rows.row('Logical_Switch_Port', uuid) ?? {};
+        const { ipv4, ipv6 } = addressesOf(row);
+        return { name: String(row['name']), ipv4, ipv6 };
+      });
   }
 
   /** Members that can be the gateway, as they have said so. */
@@ -365,7 +383,7 @@ export class OvnDriver implements NetworkDriver {
   }
 
   private routerMac(id: number, config: Config): string {
-    return routerMac(this.options.macSeed(), id, config);
+    return routerMac(this.options.macSeed(), id, config, this.options.macPattern?.(id));
   }
 
   /** The member that passes on the packets of a network. Empty: none does yet. */

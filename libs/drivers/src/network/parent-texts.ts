@@ -11,9 +11,13 @@ const GVRP: KeyTexts = { gvrp: ['Registers the VLAN with the switch.', '`false`'
 
 const family = (version: 4 | 6): KeyTexts => ({
   [`ipv${version}.gateway`]: [`IPv${version} address of the gateway with its subnet, for OVN networks on this one.`],
+  [`ipv${version}.gateway.hwaddr`]: [`MAC address of the IPv${version} gateway.`, 'OVN asks the gateway'],
   [`ipv${version}.ovn.ranges`]: [`IPv${version} addresses that OVN networks may take, as \`FIRST-LAST\`, separated by commas.`],
   [`ipv${version}.routes`]: [`Further IPv${version} networks that lead here; OVN networks may use them.`],
-  [`ipv${version}.routes.anycast`]: [`Several OVN networks may use the same IPv${version} routes.`, '`false`'],
+  [`ipv${version}.routes.anycast`]: [
+    `Several OVN networks may use the same IPv${version} routes. Needs \`ovn.ingress_mode=routed\`.`,
+    '`false`',
+  ],
 });
 
 /** What each key of these networks does, as for bridges. */

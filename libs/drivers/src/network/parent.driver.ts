@@ -1,6 +1,6 @@
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Fault, notImplemented } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/go-text.js';
 import { networkNameError, requireName } from '@incus/api/names.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
@@ -62,6 +62,8 @@ export class ParentDriver implements NetworkDriver {
   async converge({ name, config }: NetworkSpec): Promise<void> {
     this.validate(name, config);
     const { parent = '' } = config;
+    // An uplink that only other members are connected to.
+    if (this.type === 'physical' && parent === 'none') return;
     if ((await hostInterfaceType(parent)) === undefined) throw new Fault('internal', `Parent interface ${quote(parent)} not found`);
     if (this.type !== 'physical') return;
     const known = await this.changed(name);
@@ -114,12 +116,19 @@ export class ParentDriver implements NetworkDriver {
     return Promise.resolve();
   }
 
+  /** The daemon runs no DHCP server here. */
   leases(): Promise<NetworkLease[]> {
-    return Promise.reject(notImplemented(`leases of ${this.type} networks`));
+    return Promise.resolve([]);
   }
 
-  state({ config }: Pick<NetworkSpec, 'name' | 'config'>): Promise<NetworkState> {
-    return interfaceState(parentInterface(config));
+  /** The interface is not on the host while an instance has it, and a VLAN may not be while none does. */
+  async state({ config }: Pick<NetworkSpec, 'name' | 'config'>): Promise<NetworkState> {
+    const name = parentInterface(config);
+    if ((await hostInterfaceType(name)) !== undefined) return interfaceState(name);
+    return {
+      ...{ addresses: [], counters: null, hwaddr: '', mtu: 0, state: 'unavailable', type: 'unknown' },
+      ...{ bond: null, bridge: null, vlan: null, ovn: null },
+    };
   }
 
   /** Safe to repeat, and where nothing was changed. */

@@ -1,4 +1,5 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { listItems } from '@incus/api/go-text.js';
 import { type OvsdbConnection, type OvsdbOperation, type OvsdbRemote, whereIs, withOvsdb } from './ovsdb-connection.js';
 import { mapEntries, ovsdbMap, ovsdbSet, ovsdbUuid, type OvsdbRow, referredRows } from './ovsdb-values.js';
 
@@ -14,6 +15,8 @@ export interface Chassis {
   readonly southbound: string;
   /** Bridges that lead outside, by the name of the uplink. */
   readonly mappings: ReadonlyMap<string, string>;
+  /** Uplinks that {@link OpenVSwitch.mapUplink} has mapped. */
+  readonly borrowed: readonly string[];
 }
 
 /** A port of a bridge, for an interface of the host that may not exist yet. */
@@ -37,7 +40,13 @@ export class OpenVSwitch {
       const { ids } = await settings(connection);
       const name = ids['system-id'] ?? '';
       if (name === '') throw new Fault('internal', 'Open vSwitch has no system-id: set up ovn-host on this server');
-      return { name, tunnelAddress: ids['ovn-encap-ip'] ?? '', southbound: ids['ovn-remote'] ?? '', mappings: mappingsOf(ids) };
+      return {
+        name,
+        tunnelAddress: ids['ovn-encap-ip'] ?? '',
+        southbound: ids['ovn-remote'] ?? '',
+        mappings: mappingsOf(ids),
+        borrowed: listItems(ids[BORROWED]),
+      };
     });
   }
 
@@ -57,6 +66,19 @@ export class OpenVSwitch {
       if (bridge === undefined) await transact(connection, newBridge(port.bridge, uuid, ids['ovn-bridge-datapath-type'] ?? ''));
       await addPort(connection, port);
       await setMappings(connection, uuid, ids, new Map([...mappingsOf(ids), [uplink, port.bridge]]));
+    });
+  }
+
+  /** Tells OVN that a bridge of the operator is an uplink. Safe to repeat. @param bridge Undefined: it no longer is. */
+  async mapUplink(uplink: string, bridge: string | undefined): Promise<void> {
+    await this.with(async (connection) => {
+      const { uuid, ids } = await settings(connection);
+      const mappings = mappingsOf(ids);
+      if (bridge !== undefined && mappings.get(uplink) === bridge) return;
+      if (bridge === undefined) mappings.delete(uplink);
+      else mappings.set(uplink, bridge);
+      const borrowed = [...new Set([...listItems(ids[BORROWED]), uplink])].filter((name) => mappings.has(name));
+      await transact(connection, [setting(uuid, MAPPINGS, mappingsText(mappings)), setting(uuid, BORROWED, borrowed.join(','))]);
     });
   }
 
@@ -135,6 +157,11 @@ const MADE = 'incus-made';
 
 const MAPPINGS = 'ovn-bridge-mappings';
 
+/** Tells the daemon's mappings to bridges of the operator from the operator's own. */
+const BORROWED = 'incus-borrowed-uplinks';
+
+const mappingsText = (mappings: ReadonlyMap<string, string>): string => [...mappings].map((pair) => pair.join(':')).join(',');
+
 const mappingsOf = (ids: Readonly<Record<string, string>>): Map<string, string> =>
   new Map(
     (ids[MAPPINGS] ?? '')
@@ -149,13 +176,17 @@ async function setMappings(
   ids: Readonly<Record<string, string>>,
   mappings: ReadonlyMap<string, string>,
 ): Promise<void> {
-  const text = [...mappings].map((pair) => pair.join(':')).join(',');
-  if (text === (ids[MAPPINGS] ?? '')) return;
+  const text = mappingsText(mappings);
+  if (text !== (ids[MAPPINGS] ?? '')) await transact(connection, [setting(uuid, MAPPINGS, text)]);
+}
+
+/** Sets a key of the whole switch. @param text Empty: removes it. */
+function setting(uuid: string, key: string, text: string): OvsdbOperation {
   const mutations = [
-    ['external_ids', 'delete', ovsdbSet([MAPPINGS])],
-    ...(text === '' ? [] : [['external_ids', 'insert', ovsdbMap({ [MAPPINGS]: text })]]),
+    ['external_ids', 'delete', ovsdbSet([key])],
+    ...(text === '' ? [] : [['external_ids', 'insert', ovsdbMap({ [key]: text })]]),
   ];
-  await transact(connection, [{ op: 'mutate', table: 'Open_vSwitch', where: whereIs('_uuid', ovsdbUuid(uuid)), mutations }]);
+  return { op: 'mutate', table: 'Open_vSwitch', where: whereIs('_uuid', ovsdbUuid(uuid)), mutations };
 }
 
 const mutation = (table: string, uuid: string, column: string, mutator: string, member: string): OvsdbOperation => ({

@@ -121,7 +121,7 @@ export class BackupImportService {
       uuid: own['volatile.uuid'] || randomUUID(),
       cloudInitId: randomUUID(),
       createdAt: new Date().toISOString(),
-      randomMac,
+      randomMac: () => randomMac(view, project.name),
     });
     const { instance, expanded, snapshots } = restored;
     const { type } = instance;

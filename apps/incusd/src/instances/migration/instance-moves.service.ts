@@ -306,7 +306,7 @@ export class InstanceMoves implements InstanceMover {
   private async forget(instance: InstanceRecord): Promise<void> {
     try {
       await this.runtime.driver(instance.type).forget({ id: instance.id, key: this.specs.volumeOf(instance).key });
-      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance) });
+      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance), isMoved: true });
     } catch (error) {
       this.log.warn({ reason: messageOf(error), instance: instance.name }, 'could not delete all files of a moved instance');
     }

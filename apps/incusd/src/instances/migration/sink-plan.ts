@@ -71,7 +71,7 @@ export function planSink(
     'volatile.last_state.idmap': '[]',
     'volatile.uuid': uuid,
     'volatile.uuid.generation': uuid,
-    ...missingVolatile(expanded.devices, expanded.config, randomMac),
+    ...missingVolatile(expanded.devices, expanded.config, () => randomMac(view, project.name)),
   });
   return {
     instance: {

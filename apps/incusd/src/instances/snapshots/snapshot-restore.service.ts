@@ -167,7 +167,7 @@ function restoredFrom(view: View, instance: InstanceRecord, snapshot: InstanceSn
   };
   const devices = withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));
   const expanded = expand({ config, devices }, instance.profileContents);
-  return withVolatile({
+  return withVolatile(view, {
     ...instance,
     description: snapshot.description,
     config,

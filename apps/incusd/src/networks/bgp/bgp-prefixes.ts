@@ -1,14 +1,13 @@
 import { Injectable } from '@nestjs/common';
 import { isTrue, listItems } from '@incus/api/go-text.js';
-import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { contains, formatCidr, networkOf, parseCidr, parseIp } from '@incus/drivers/network/ip-address.js';
+import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
+import { devicesOn } from '../network-devices.js';
 
 /** An address or a network that is reached through this member. */
 export interface BgpPrefix {
@@ -53,21 +52,14 @@ export class BgpPrefixes {
 
   /** `ipvN.routes.external` of the instances that run here. */
   private routes(view: View, networks: readonly NetworkRecord[]): BgpPrefix[] {
-    const owners = new Map(listProjects(view).map((project) => [project.name, effectiveProjectOf(project, 'networks')]));
-    return listInstances(view, undefined)
-      .filter(({ location, expandedConfig }) => location === this.member() && expandedConfig['volatile.last_state.power'] === 'RUNNING')
-      .flatMap(({ id, project, expandedDevices }) =>
-        Object.entries(expandedDevices).flatMap(([device, nic]) => {
-          const network = networks.find(
-            ({ name, ...one }) => one.project === owners.get(project) && [nic['network'], nic['parent']].includes(name),
-          );
-          if (nic['type'] !== 'nic' || network === undefined) return [];
-          return ([4, 6] as const).flatMap((family) =>
-            listItems(nic[`ipv${family}.routes.external`]).map((prefix) => ({
-              ...{ owner: `instance_${id}_${device}`, prefix, nexthop: nextHop(network.config, family) },
-            })),
-          );
-        }),
+    return devicesOn(view, networks)
+      .filter(({ instance }) => instance.location === this.member() && instance.expandedConfig['volatile.last_state.power'] === 'RUNNING')
+      .flatMap(({ network, instance, device, nic }) =>
+        ([4, 6] as const).flatMap((family) =>
+          listItems(nic[`ipv${family}.routes.external`]).map((prefix) => ({
+            ...{ owner: `instance_${instance.id}_${device}`, prefix, nexthop: nextHop(network.config, family) },
+          })),
+        ),
       );
   }
 }
@@ -76,10 +68,10 @@ export class BgpPrefixes {
 const nextHop = (config: NetworkRecord['config'], family: 4 | 6): string =>
   config[`bgp.ipv${family}.nexthop`] || config[`volatile.network.ipv${family}.address`] || (family === 4 ? '0.0.0.0' : '::');
 
-/** Behind NAT nobody outside has to find them. */
+/** With NAT, only its address is seen outside. */
 const subnets = ({ id, config }: NetworkRecord): BgpPrefix[] =>
   ([4, 6] as const).flatMap((family) => {
-    const subnet = parseCidr(config[`ipv${family}.address`] ?? '');
-    if (subnet === undefined || isTrue(config[`ipv${family}.nat`])) return [];
+    const subnet = parseSubnet(config[`ipv${family}.${isTrue(config[`ipv${family}.nat`]) ? 'nat.address' : 'address'}`] ?? '');
+    if (subnet === undefined) return [];
     return [{ owner: `network_${id}`, prefix: formatCidr(networkOf(subnet)), nexthop: nextHop(config, family) }];
   });

@@ -15,6 +15,7 @@ import { ERRORS, type Route } from './bgp-message.js';
 import { type BgpPeer, bgpPeers } from './bgp-peers.js';
 import { type BgpPrefix, BgpPrefixes } from './bgp-prefixes.js';
 import { BgpSession, type SessionEvents } from './bgp-session.js';
+import { DEVICE_TABLES } from '../device-tables.js';
 
 const BGP_PORT = 179;
 /** A neighbour that is not there is tried again after so long. */
@@ -44,6 +45,7 @@ const TABLES: ReadonlySet<string> = new Set([
   'networks_load_balancers',
   'instances',
   'instances_config',
+  ...DEVICE_TABLES,
 ]);
 
 /** Tells the neighbours of this member's networks (`bgp.peers.*`) which addresses are reached through it. It learns no routes. */

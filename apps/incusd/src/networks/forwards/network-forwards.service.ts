@@ -15,6 +15,7 @@ import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { checkForwardAddresses, planForward } from '@incus/drivers/network/forward-rules.js';
 import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
 import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
+import type { AddressForward } from '@incus/drivers/network/driver.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -22,7 +23,7 @@ import { StoreOf } from '../../store.port.js';
 import { loadNetwork } from '../network-access.js';
 import { networkEvent } from '../network-events.js';
 import { NetworksReconciler } from '../networks.reconciler.js';
-import { requireOutside } from '../ovn/external-addresses.js';
+import { requireOutside, requireUnusedForward } from '../ovn/external-addresses.js';
 import { isTaken } from './taken-addresses.js';
 
 /** What the ETag of a forward covers, in the contract's order. */
@@ -70,9 +71,8 @@ export class NetworkForwardsService {
           throw conflict('A forward for that listen address already exists');
         if (listen === undefined) throw invalid(`Failed parsing address forward listen address ${quote(address)}`);
         const content = normal(post);
-        planForward(network.config, { listenAddress: address, ...content });
-        checkForwardAddresses(network.config, { listenAddress: address, ...content });
-        if (network.type === 'ovn') requireOutside(tx, this.member(), network, listen, 'Forward');
+        checkForward(network, { listenAddress: address, ...content });
+        if (network.type === 'ovn') requireOutside(tx, network, listen, 'Forward');
         else if (isTaken(tx, this.member(), network, listen))
           throw invalid(
             `Forward listen address ${quote(`${address}/${listen.family === 4 ? 32 : 128}`)} overlaps with another network or NIC`,
@@ -95,8 +95,7 @@ export class NetworkForwardsService {
         const network = this.network(tx, caller, name);
         const forward = this.here(tx, network, address);
         const content = normal(change(render(forward)));
-        planForward(network.config, { listenAddress: address, ...content });
-        checkForwardAddresses(network.config, { listenAddress: address, ...content }, forward);
+        checkForward(network, { listenAddress: address, ...content }, forward);
         await updateNetworkForward(tx, forward.id, content);
         tx.emit(forwardEvent(caller, 'network-forward-updated', network, address));
       }),
@@ -107,6 +106,7 @@ export class NetworkForwardsService {
     await this.reconciler.change('Failed deleting forward', () =>
       this.store.transaction(async (tx) => {
         const network = this.network(tx, caller, name);
+        if (network.type === 'ovn') requireUnusedForward(tx, network, address);
         await deleteNetworkForward(tx, this.here(tx, network, address).id);
         tx.emit(forwardEvent(caller, 'network-forward-deleted', network, address));
       }),
@@ -129,6 +129,13 @@ export class NetworkForwardsService {
     if (isParentNetworkType(network.type)) throw invalid(`Network driver ${quote(network.type)} does not support forwards`);
     return network;
   }
+}
+
+/** @throws Fault `invalid` */
+function checkForward({ type, config }: NetworkRecord, forward: AddressForward, former?: NetworkForwardRecord): void {
+  planForward(config, forward);
+  checkForwardAddresses(config, forward, former);
+  if (type !== 'bridge' && forward.ports.some(({ snat }) => snat === true)) throw invalid('SNAT can only be used with bridge networks');
 }
 
 const forwardEvent = (caller: Caller, action: string, network: NetworkRecord, address: string): AnnouncedEvent =>
@@ -157,6 +164,7 @@ function normal({ description, config, ports }: NetworkForwardPut): NetworkForwa
       listen_port: withoutBlanks(port.listen_port),
       target_port: withoutBlanks(port.target_port),
       target_address: canonical(port.target_address),
+      ...(port.snat === true ? { snat: true } : {}),
     })),
   };
 }

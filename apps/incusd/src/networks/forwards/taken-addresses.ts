@@ -5,7 +5,8 @@ import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { contains, type IpAddress, networkOf, parseCidr, parseIp } from '@incus/drivers/network/ip-address.js';
+import { contains, type IpAddress, networkOf, parseIp, parseSubnet } from '@incus/drivers/network/ip-address.js';
+import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 
 /**
  * Whether somebody else answers for an address already: a forward of this member, a network that is reached without NAT or
@@ -13,14 +14,13 @@ import { contains, type IpAddress, networkOf, parseCidr, parseIp } from '@incus/
  */
 export function isTaken(view: View, member: string, network: NetworkRecord, address: IpAddress): boolean {
   const covers = (text: string): boolean => {
-    const ip = parseIp(text);
-    const net = ip === undefined ? parseCidr(text) : { address: ip, prefix: ip.family === 4 ? 32 : 128 };
+    const net = parseSubnet(text);
     return net !== undefined && net.address.family === address.family && contains(networkOf(net), address);
   };
   const forwards = listNetworkForwards(view).filter((forward) => forward.member === '' || forward.member === member);
   const networks = listNetworks(view, member, undefined).filter((other) => other.state === 'created' && other.id !== network.id);
   return (
-    forwards.some((forward) => covers(forward.listenAddress)) ||
+    [...forwards, ...listLoadBalancers(view)].some(({ listenAddress }) => covers(listenAddress)) ||
     networks.some((other) => subnetsOf(other).some(covers)) ||
     routesOf(view).some(covers)
   );

@@ -81,7 +81,7 @@ export class LoadBalancersService {
         if (listLoadBalancers(tx, network.id).some((one) => one.listenAddress === address))
           throw conflict('A load balancer for that listen address already exists');
         checkBalancer(network.config, listen, post);
-        requireOutside(tx, this.member(), network, listen, 'Load balancer');
+        requireOutside(tx, network, listen, 'Load balancer');
         insertLoadBalancer(tx, network.id, address, post);
         tx.emit(eventOf(caller, 'created', network, address));
         return Promise.resolve({ project: network.project, address });

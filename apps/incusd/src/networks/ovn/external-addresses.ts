@@ -1,54 +1,163 @@
 import { invalid } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/config-map.js';
 import { isTrue, listItems, quote } from '@incus/api/go-text.js';
-import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { findNetwork, getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { formatCidr, type IpAddress, type IpInterface, overlaps, parseCidr, parseIp } from '@incus/drivers/network/ip-address.js';
+import {
+  formatCidr,
+  formatIp,
+  hostSubnet,
+  type IpAddress,
+  type IpInterface,
+  networkOf,
+  overlaps,
+  parseIp,
+  parseSubnet,
+} from '@incus/drivers/network/ip-address.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { devicesOn } from '../network-devices.js';
 import { requireRouted } from './uplink-choice.js';
+
+/** Addresses on an uplink that lead to one network. */
+interface Claim {
+  readonly kind: 'router' | 'subnet' | 'nat' | 'listener' | 'route';
+  readonly network: number;
+  readonly subnet: IpInterface;
+  /** Of a route. */
+  readonly owner?: NicName;
+}
+
+export interface NicName {
+  readonly project: string;
+  readonly instance: string;
+  readonly device: string;
+}
+
+const FAMILIES = ['ipv4', 'ipv6'] as const;
+/** Keys that matter here are the same on all members. */
+const ANY_MEMBER = '';
+/** The router needs an entry for each address that it answers for on the uplink. */
+const PROXIED_PREFIXES = { 4: 26, 6: 122 } as const;
 
 /**
  * Whether a network can be reached by an address of its uplink.
  * @param what That is to listen there, as `Forward`. @throws Fault `invalid`, in the contract's words
  */
-export function requireOutside(view: View, member: string, network: NetworkRecord, address: IpAddress, what: string): void {
+export function requireOutside(view: View, network: NetworkRecord, address: IpAddress, what: string): void {
   if (network.config['network'] === 'none') throw invalid(`Isolated OVN network cannot use network ${what.toLowerCase()}s`);
-  const subnet = { address, prefix: address.family === 4 ? 32 : 128 };
-  const uplink = getNetwork(view, member, DEFAULT_PROJECT, network.config['network'] ?? '');
+  const [subnet, uplink] = [hostSubnet(address), uplinkOf(view, network)];
   requireRouted(uplink, getProject(view, network.project), subnet);
-  const taken = addressesTaken(view, member, uplink.name).some((text) => {
-    const other = subnetOf(text);
-    return other !== undefined && overlaps(other, subnet);
-  });
-  if (taken) throw invalid(`${what} listen address ${quote(formatCidr(subnet))} overlaps with another network or NIC`);
+  if (claimsOn(view, uplink).some((claim) => !isOwnNat(claim, network) && overlaps(claim.subnet, subnet)))
+    throw invalid(`${what} listen address ${quote(formatCidr(subnet))} overlaps with another network or NIC`);
 }
 
-function subnetOf(text: string): IpInterface | undefined {
-  const address = parseIp(text);
-  return address === undefined ? parseCidr(text) : { address, prefix: address.family === 4 ? 32 : 128 };
+/** Subnets without NAT, and addresses for NAT, are seen outside. @throws Fault `invalid`, in the contract's words */
+export function requireExternalSubnets(view: View, network: NetworkRecord): void {
+  const uplink = uplinkOf(view, network);
+  for (const key of FAMILIES.map((family) => `${family}.nat.address`))
+    if (network.config[key] && !isRouted(uplink))
+      throw invalid(`Cannot specify ${quote(key)} when uplink ovn.ingress_mode is not "routed"`);
+  for (const { kind, subnet } of claimsOf(network).filter((claim) => claim.kind !== 'router')) {
+    requireRouted(uplink, getProject(view, network.project), subnet);
+    if (rivalsOf(view, uplink, subnet).every((claim) => claim.network === network.id)) continue;
+    if (kind === 'nat') throw invalid(`NAT address ${quote(formatIp(subnet.address))} overlaps with another OVN network or NIC`);
+    throw overlapping(subnet);
+  }
 }
 
-/** What OVN networks on an uplink answer for, and what is routed to their instances. */
-function addressesTaken(view: View, member: string, uplink: string): string[] {
-  const networks = listNetworks(view, member, undefined).filter(({ type, config }) => type === 'ovn' && config['network'] === uplink);
-  const ids = new Set(networks.map(({ id }) => id));
-  const own = networks.flatMap(({ config }) =>
-    (['ipv4', 'ipv6'] as const).flatMap((family) => [
-      config[`volatile.network.${family}.address`] ?? '',
-      ...(isTrue(config[`${family}.nat`]) ? [] : [config[`${family}.address`] ?? '']),
-    ]),
+/**
+ * Whether an interface may have its external routes and addresses. Devices that are not on OVN pass.
+ * @param former The device so far: its routes are not compared with those of others again.
+ * @throws Fault `invalid`, in the contract's words
+ */
+export function requireExternalOfNic(view: View, own: NicName, nic: ConfigMap, former: ConfigMap = {}): void {
+  const [routes, addresses] = [externalRoutes(nic), externalAddresses(nic)];
+  if (routes.length + addresses.length === 0) return;
+  const name = nic['network'] ?? '';
+  const network = findNetwork(view, ANY_MEMBER, effectiveProject(view, own.project, 'networks'), name);
+  if (network?.type !== 'ovn') return;
+  if (network.config['network'] === 'none') throw invalid('Isolated OVN network cannot use external routes or addresses');
+  const unknown = addresses.find(
+    (address) => !listNetworkForwards(view, network.id).some(({ listenAddress }) => listenAddress === address),
   );
-  const routes = listInstances(view, undefined).flatMap(({ project, expandedDevices }) =>
-    Object.values(expandedDevices).flatMap((device) => {
-      const isOn = networks.some(
-        ({ name, project: owner }) => name === device['network'] && owner === effectiveProject(view, project, 'networks'),
-      );
-      return isOn ? [...listItems(device['ipv4.routes.external']), ...listItems(device['ipv6.routes.external'])] : [];
-    }),
+  if (unknown !== undefined) throw invalid(`External address ${quote(unknown)} is not a network forward on network ${quote(name)}`);
+  const uplink = uplinkOf(view, network);
+  const known = former['network'] === name ? externalRoutes(former).map(formatCidr) : [];
+  const isOwn = ({ owner }: Claim): boolean =>
+    owner?.project === own.project && owner.instance === own.instance && owner.device === own.device;
+  for (const route of routes) {
+    requireRouted(uplink, getProject(view, network.project), route);
+    if (known.includes(formatCidr(route))) continue;
+    if (!isRouted(uplink)) requireSmall(route);
+    if (rivalsOf(view, uplink, route).some((claim) => !isOwn(claim) && !isOwnNat(claim, network))) throw overlapping(route);
+  }
+}
+
+/** A forward stays while an interface sends from its address. @throws Fault `invalid` */
+export function requireUnusedForward(view: View, network: NetworkRecord, address: string): void {
+  const user = devicesOn(view, [network]).find(({ nic }) => externalAddresses(nic).includes(address));
+  if (user !== undefined)
+    throw invalid(`${quote(address)} is the external address of device ${quote(user.device)} of instance ${quote(user.instance.name)}`);
+}
+
+function requireSmall(route: IpInterface): void {
+  const { family } = route.address;
+  if (route.prefix >= PROXIED_PREFIXES[family]) return;
+  throw invalid(
+    `External route ${quote(formatCidr(route))} is too large. Maximum size for IPv${family} external route is /${PROXIED_PREFIXES[family]}`,
   );
+}
+
+const overlapping = (subnet: IpInterface): Error =>
+  invalid(`External subnet ${quote(formatCidr(subnet))} overlaps with another network or NIC`);
+
+const uplinkOf = (view: View, { config }: NetworkRecord): NetworkRecord =>
+  getNetwork(view, ANY_MEMBER, DEFAULT_PROJECT, config['network'] ?? '');
+
+const isRouted = ({ config }: NetworkRecord): boolean => config['ovn.ingress_mode'] === 'routed';
+
+const isOwnNat = ({ kind, network }: Claim, { id }: NetworkRecord): boolean => kind === 'nat' && network === id;
+
+const externalRoutes = (nic: ConfigMap): IpInterface[] =>
+  FAMILIES.flatMap((family) => listItems(nic[`${family}.routes.external`])).flatMap((text) => parseSubnet(text) ?? []);
+
+const externalAddresses = (nic: ConfigMap): string[] =>
+  FAMILIES.flatMap((family) => parseIp(nic[`${family}.address.external`] ?? '') ?? []).map(formatIp);
+
+/** Claims that overlap a subnet. With anycast there are none: routers outside choose. */
+function rivalsOf(view: View, uplink: NetworkRecord, subnet: IpInterface): Claim[] {
+  if (isRouted(uplink) && isTrue(uplink.config[`ipv${subnet.address.family}.routes.anycast`])) return [];
+  return claimsOn(view, uplink).filter((claim) => overlaps(claim.subnet, subnet));
+}
+
+function claimOf(kind: Claim['kind'], network: number, text = ''): Claim[] {
+  const subnet = parseSubnet(text);
+  return subnet === undefined ? [] : [{ kind, network, subnet: networkOf(subnet) }];
+}
+
+const claimsOf = ({ id, config }: NetworkRecord): Claim[] =>
+  FAMILIES.flatMap((family) => [
+    ...claimOf('router', id, config[`volatile.network.${family}.address`]),
+    ...claimOf('nat', id, config[`${family}.nat.address`]),
+    ...(isTrue(config[`${family}.nat`]) ? [] : claimOf('subnet', id, config[`${family}.address`])),
+  ]);
+
+/** Of all OVN networks on an uplink, and the uplink's own forwards. */
+function claimsOn(view: View, uplink: NetworkRecord): Claim[] {
+  const networks = listNetworks(view, ANY_MEMBER, undefined).filter(
+    ({ type, config }) => type === 'ovn' && config['network'] === uplink.name,
+  );
+  const ids = new Set([uplink, ...networks].map(({ id }) => id));
   const listeners = [...listNetworkForwards(view), ...listLoadBalancers(view)].filter(({ networkId }) => ids.has(networkId));
-  return [...own, ...routes, ...listeners.map(({ listenAddress }) => listenAddress)];
+  return [
+    ...networks.flatMap(claimsOf),
+    ...listeners.flatMap(({ networkId, listenAddress }) => claimOf('listener', networkId, listenAddress)),
+    ...devicesOn(view, networks).flatMap(({ network, instance, device, nic }) => {
+      const owner = { project: instance.project, instance: instance.name, device };
+      return externalRoutes(nic).map((subnet): Claim => ({ kind: 'route', network: network.id, subnet, owner }));
+    }),
+  ];
 }

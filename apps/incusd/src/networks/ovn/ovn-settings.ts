@@ -5,6 +5,7 @@ import { serverConfigNow } from '@incus/db/repositories/server-config.repository
 import type { Store } from '@incus/db/store/store.js';
 import type { OvsdbRemote } from '@incus/drivers/ovsdb/ovsdb-connection.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { macPatternOfNetwork } from '../mac-patterns.js';
 
 /** Where this member finds OVN and Open vSwitch, as the server's configuration says now. */
 @Injectable()
@@ -30,6 +31,11 @@ export class OvnSettings {
   /** Where instances are attached. */
   integration(): { readonly openVSwitch: string; readonly bridge: string } {
     return { openVSwitch: this.openVSwitch().addresses, bridge: this.values.text('network.ovn.integration_bridge') };
+  }
+
+  /** For the MAC address of a network's router, or of its bridge. */
+  macPattern(network: number): string | undefined {
+    return this.store.readNow((view) => macPatternOfNetwork(view, network));
   }
 
   /** Tells the networks of this cluster from those of others in the same database. */

@@ -3,6 +3,7 @@ import { isTrue } from '@incus/api/go-text.js';
 import type { CgroupLayout, CgroupVersion } from '../../host/cgroup.js';
 import type { IdRange, InstanceSpec, MountSpec, NicSpec, RoutedAddresses } from '../driver.js';
 import type { CgroupSetting } from './lxc-limits.js';
+import { single } from '../nics/routed-addresses.js';
 
 /** What the configuration depends on besides the instance: looked up once, passed in, so that rendering is pure. */
 export interface LxcHost {
@@ -264,7 +265,8 @@ function kindLines({ kind, mode, hostName }: NicSpec): Line[] {
 /** There is nobody else in the network of a routed address, and no address for all of them. */
 const innerAddresses = ({ addresses, gateways }: RoutedAddresses): Line[] => [
   ...addresses.map(
-    (address): Line => (address.includes(':') ? ['ipv6.address', `${address}/128`] : ['ipv4.address', `${address}/32 0.0.0.0`]),
+    (address): Line =>
+      address.includes(':') ? ['ipv6.address', single(address)] : ['ipv4.address', single(address).replace(/\/32$/, '/32 0.0.0.0')],
   ),
   ...gateways.map(({ family, via }): Line => [`ipv${family}.gateway`, via ?? 'dev']),
 ];

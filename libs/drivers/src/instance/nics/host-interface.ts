@@ -27,6 +27,9 @@ export function movingLines(before: NicSpec, after: NicSpec): string[] {
   )
     lines.push(portLine(after));
   if (after.mtu !== undefined && before.mtu !== after.mtu) lines.push(`link set ${after.hostName} mtu ${after.mtu}`);
+  if (after.isDisconnected === true) return [...lines, `link set ${after.hostName} down`];
+  // An interface that goes down loses its routes.
+  if (before.isDisconnected === true) return [...lines, ...placingLines(after), ...routedLines(after)];
   const [had, has] = [ownRoutes(before), ownRoutes(after)];
   lines.push(...had.filter((route) => !has.includes(route)).map((route) => routeLine('delete', route, after.hostName)));
   lines.push(...has.filter((route) => !had.includes(route)).map((route) => routeLine('replace', route, after.hostName)));
@@ -49,7 +52,12 @@ export async function hostCommands(nic: NicSpec): Promise<string[]> {
   const families = new Set((nic.routed?.addresses ?? []).map(familyOf));
   const forwarding =
     nic.kind === 'routed' ? [...families].map((family) => `echo 1 > /proc/sys/net/ipv${family}/conf/${nic.hostName}/forwarding`) : [];
-  return [...forwarding, ...(nic.kind === 'routed' ? routedLines(nic).map((line) => `ip ${line}`) : []), ...(await vlanCommands(nic))];
+  return [
+    ...forwarding,
+    ...(nic.kind === 'routed' ? routedLines(nic).map((line) => `ip ${line}`) : []),
+    ...(await vlanCommands(nic)),
+    ...(nic.isDisconnected === true ? [`ip link set ${nic.hostName} down`] : []),
+  ];
 }
 
 async function vlanCommands({ device, hostName, parent = '', vlans }: NicSpec): Promise<string[]> {

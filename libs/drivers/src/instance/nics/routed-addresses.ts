@@ -7,20 +7,23 @@ import { readSysctl, setSysctl } from '../../host/sysctl.js';
 import type { NicSpec, RoutedAddresses } from '../driver.js';
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
-/** An address as a network of its own. */
-export const single = (address: string): string => `${address}/${familyOf(address) === 4 ? 32 : 128}`;
+/** An address as a network of its own, unless it names its network. */
+export const single = (address: string): string => (address.includes('/') ? address : `${address}/${familyOf(address) === 4 ? 32 : 128}`);
+
+const tablesFor = ({ tables }: RoutedAddresses, family: 4 | 6): number[] =>
+  tables.filter((one) => one.family === family).map(({ table }) => table);
 
 /** Lines for `ip -batch` that let the host find the addresses of a `routed` interface, whose end on the host is there already. */
 export function routedLines({ hostName, routed }: NicSpec): string[] {
   if (routed === undefined) return [];
   const tablesOf = (family: 4 | 6): string[] => [
-    ...(routed.vrf === undefined ? [''] : [` vrf ${routed.vrf}`]),
-    ...routed.tables.filter((one) => one.family === family).map(({ table }) => ` table ${table}`),
+    ...(routed.vrf === undefined ? [] : [` vrf ${routed.vrf}`]),
+    ...tablesFor(routed, family).map((table) => ` table ${table}`),
   ];
   const via = (family: 4 | 6): string | undefined => routed.addresses.find((address) => familyOf(address) === family);
   return [
     ...(routed.vrf === undefined ? [] : [`link set dev ${hostName} master ${routed.vrf}`]),
-    ...routed.hostAddresses.map((address) => `addr add ${single(address)} dev ${hostName}${familyOf(address) === 6 ? ' nodad' : ''}`),
+    ...routed.hostAddresses.map((address) => `addr replace ${single(address)} dev ${hostName}${familyOf(address) === 6 ? ' nodad' : ''}`),
     `link set dev ${hostName} up`,
     ...routed.addresses.flatMap((address) =>
       tablesOf(familyOf(address)).map((table) => `route replace ${single(address)} dev ${hostName}${table} proto boot`),
@@ -75,16 +78,24 @@ export interface Proxied {
   readonly dev: string;
   /** No route leads to it: an ipvlan interface has no end on the host. */
   readonly isShared?: boolean;
+  /** Routing tables for a shared one. Default: the main one. */
+  readonly tables?: readonly number[];
 }
 
 export const proxiedBy = ({ kind, routed }: NicSpec): Proxied[] =>
   routed?.uplink === undefined
     ? []
-    : routed.addresses.map((address) => ({ address, dev: routed.uplink ?? '', ...(kind === 'ipvlan' ? { isShared: true } : {}) }));
+    : routed.addresses.map((address) => ({
+        address,
+        dev: routed.uplink ?? '',
+        ...(kind === 'ipvlan' ? { isShared: true, tables: tablesFor(routed, familyOf(address)) } : {}),
+      }));
 
 /** The kernel answers only for addresses that it would not look for on the same interface. */
 const awayRoutes = (proxied: readonly Proxied[]): string[] =>
-  proxied.filter(({ isShared }) => isShared === true).map(({ address }) => `${single(address)} dev lo`);
+  proxied
+    .filter(({ isShared }) => isShared === true)
+    .flatMap(({ address, tables }) => (tables ?? ['main']).map((table) => `${single(address)} dev lo table ${table}`));
 
 /** The host answers on its interfaces for addresses of instances behind it. */
 export async function answerFor(proxied: readonly Proxied[]): Promise<void> {

@@ -50,6 +50,8 @@ test('the card learns an address before it refuses all others', () => {
   const hwaddr = '10:66:6a:00:00:01';
   const line = (change: string): string => `link set dev eth1 vf 3 ${change}`;
   expect(functionLines(before, before)).toEqual([]);
+  expect(functionLines(before, { ...before, isTrusted: true })).toEqual([line('trust on')]);
+  expect(functionLines({ ...before, isTrusted: true }, before)).toEqual([]);
   expect(functionLines(before, { ...before, isFiltered: false })).toEqual([line('spoofchk off')]);
   expect(functionLines(before, { ...before, hwaddr, vlan: 5 })).toEqual(
     ['spoofchk off', `mac ${hwaddr}`, 'vlan 5', 'spoofchk on'].map(line),

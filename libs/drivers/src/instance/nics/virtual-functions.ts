@@ -14,6 +14,8 @@ export interface FunctionSettings {
   readonly hwaddr: string;
   readonly vlan: number;
   readonly isFiltered: boolean;
+  /** Undefined: the card does not tell. */
+  readonly isTrusted?: boolean | undefined;
 }
 
 /**
@@ -56,6 +58,7 @@ interface ShownFunction {
   readonly mac?: string;
   readonly vlan_list?: readonly { readonly vlan?: number }[];
   readonly spoofchk?: boolean;
+  readonly trust?: boolean;
 }
 
 /** @returns Undefined when the interface is not on the host, or its card does not tell. */
@@ -72,33 +75,38 @@ async function settingsOf(parent: string, id: number): Promise<FunctionSettings 
   const found = link?.vfinfo_list?.find(({ vf }) => vf === id);
   if (found === undefined) return undefined;
   const hwaddr = found.address ?? found.mac ?? '00:00:00:00:00:00';
-  return { parent, id, hwaddr, vlan: found.vlan_list?.[0]?.vlan ?? 0, isFiltered: found.spoofchk === true };
+  return { parent, id, hwaddr, vlan: found.vlan_list?.[0]?.vlan ?? 0, isFiltered: found.spoofchk === true, isTrusted: found.trust };
 }
 
 /** Arguments of `ip`. The card must know the address before it refuses all others. */
-export function functionLines(before: FunctionSettings, { parent, id, hwaddr, vlan, isFiltered }: FunctionSettings): string[] {
+export function functionLines(before: FunctionSettings, { parent, id, hwaddr, vlan, isFiltered, isTrusted }: FunctionSettings): string[] {
   const isSame = before.isFiltered === isFiltered && before.hwaddr === hwaddr;
   return [
     ...(before.isFiltered && !isSame ? ['spoofchk off'] : []),
     ...(before.hwaddr === hwaddr ? [] : [`mac ${hwaddr}`]),
     ...(before.vlan === vlan ? [] : [`vlan ${vlan}`]),
     ...(isFiltered && !isSame ? ['spoofchk on'] : []),
+    ...(isTrusted === undefined || isTrusted === before.isTrusted ? [] : [`trust ${isTrusted ? 'on' : 'off'}`]),
   ].map((change) => `link set dev ${parent} vf ${id} ${change}`);
 }
 
 /** Makes the card treat a function as an instance wants it. @throws Fault */
 export async function prepareFunction(
   name: string,
-  { parent, vlan, isFiltered, isPassed = false }: VirtualFunctionSpec,
+  { parent, vlan, isFiltered, isTrusted, isPassed = false }: VirtualFunctionSpec,
   hwaddr: string,
 ): Promise<void> {
   // The card speaks for its functions only while it is up.
   await ipBatch([`link set dev ${parent} up`]);
   const before = await functionSettings(parent, name);
   if (before !== undefined)
-    await ipBatch(functionLines(before, { ...before, vlan, isFiltered, ...(hwaddr !== '' && (isFiltered || isPassed) ? { hwaddr } : {}) }));
-  else if (vlan !== 0 || isFiltered)
-    throw invalid(`The driver of "${parent}" has no settings for virtual functions: leave out vlan and security.mac_filtering`);
+    await ipBatch(
+      functionLines(before, { ...before, vlan, isFiltered, isTrusted, ...(hwaddr !== '' && (isFiltered || isPassed) ? { hwaddr } : {}) }),
+    );
+  else if (vlan !== 0 || isFiltered || isTrusted === true)
+    throw invalid(
+      `The driver of "${parent}" has no settings for virtual functions: leave out vlan, security.mac_filtering and security.trusted`,
+    );
 }
 
 /** Safe to repeat. */

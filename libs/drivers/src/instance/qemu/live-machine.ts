@@ -101,6 +101,11 @@ export class LiveMachine {
     }
   }
 
+  /** Tells the guest whether the cable of an interface is plugged in. */
+  async setLink({ device, isDisconnected = false }: NicSpec): Promise<void> {
+    await this.monitor.run('set_link', { name: netdevId(device), up: !isDisconnected });
+  }
+
   /** Also one that was added half-way. */
   async removeNic(device: string): Promise<void> {
     await this.removeDevice(device);

@@ -70,8 +70,8 @@ export class MachineNics {
       await this.plug(nic, live);
     }
     for (const [old, nic] of adjusted) {
-      undo.add(`change ${nic.device} back`, () => this.adjust(nic, old));
-      await this.adjust(old, nic);
+      undo.add(`change ${nic.device} back`, () => this.adjust(nic, old, live));
+      await this.adjust(old, nic, live);
     }
     await this.note(after);
   }
@@ -87,6 +87,7 @@ export class MachineNics {
     await this.hostSide.change(undefined, nic);
     await this.makeOne(nic);
     await live.addNic(nic, openTap(nic, this.nameOf(nic)));
+    if (nic.isDisconnected === true) await live.setLink(nic);
   }
 
   /** Also one that was attached half-way. */
@@ -96,7 +97,8 @@ export class MachineNics {
     await this.hostSide.change(nic, undefined);
   }
 
-  private async adjust(before: NicSpec, after: NicSpec): Promise<void> {
+  private async adjust(before: NicSpec, after: NicSpec, live: LiveMachine): Promise<void> {
+    if (before.isDisconnected !== after.isDisconnected) await live.setLink(after);
     await this.hostSide.change(before, after);
     if (after.kind === 'macvlan') return;
     await ipBatch(movingLines(before, after));

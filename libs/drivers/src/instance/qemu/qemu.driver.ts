@@ -271,6 +271,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
         return { pid: process.pid };
       }
       for (const usb of spec.usbs ?? []) await new LiveMachine(machine.monitor, false).addUsb(usb);
+      for (const nic of spec.nics) if (nic.isDisconnected === true) await new LiveMachine(machine.monitor, false).setLink(nic);
       if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
       await this.proxies.follow(spec.key, process, spec.proxies);
       await stages.run('pre-start', machine.monitor, argv);

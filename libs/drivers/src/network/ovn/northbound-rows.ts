@@ -53,6 +53,7 @@ export const ROOT_TABLES = [
   'Logical_Router',
   'Logical_Switch',
   'Port_Group',
+  'Static_MAC_Binding',
 ] as const;
 
 export type RootTable = (typeof ROOT_TABLES)[number];
@@ -62,11 +63,20 @@ const KEY = 'incus_row';
 
 export function rowKey(table: string, row: OvsdbRow): string | undefined {
   if (NAMED.has(table)) return String(row['name']);
+  if (table === 'Static_MAC_Binding') return bindingKey(row);
   const ids = row['external_ids'];
   if (!Array.isArray(ids)) return undefined;
   // Asked for every row of large networks: no map is made of it.
   const pair = (ids[1] as readonly (readonly [string, string])[]).find(([name]) => name === KEY);
   return pair?.[1];
+}
+
+const bindingKey = (row: OvsdbRow): string => `${String(row['logical_port'])}/${String(row['ip'])}`;
+
+/** The fixed MAC address of a router's neighbour. Such rows have neither a name nor notes. */
+export function macBinding(port: string, ip: string, mac: string): WantedRow {
+  const columns = { logical_port: port, ip, mac, override_dynamic_mac: true };
+  return { table: 'Static_MAC_Binding', key: bindingKey(columns), columns };
 }
 
 export const rowName = (table: string, key: string): RowName => ({ table, key });

@@ -1,6 +1,7 @@
 import type { OvsdbOperation, OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
 import { OvsdbReplica } from '../../ovsdb/ovsdb-replica.js';
-import { mapEntries, referredRows } from '../../ovsdb/ovsdb-values.js';
+import { mapEntries, ovsdbSet, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
+import { formatCidr, networkOf, parseCidr } from '../ip-address.js';
 import { changesOf, deletion, guarded, ownerOf, ROOT_TABLES, type RootTable, rowKey, type WantedRow } from './northbound-rows.js';
 import { networkOfRow, ovnNames } from './ovn-names.js';
 
@@ -18,11 +19,13 @@ const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   Logical_Router_Policy: ['priority', 'match', 'action', 'external_ids'],
   Logical_Router_Port: ['name', 'mac', 'networks', 'options', 'peer', 'ha_chassis_group', 'ipv6_ra_configs'],
   Logical_Router_Static_Route: ['ip_prefix', 'nexthop', 'output_port', 'external_ids'],
-  Logical_Switch: ['name', 'ports', 'acls', 'dns_records', 'load_balancer', 'external_ids'],
-  Logical_Switch_Port: ['name', 'type', 'addresses', 'options', 'parent_name', 'tag', 'dhcpv4_options', 'dhcpv6_options'],
+  Logical_Switch: ['name', 'ports', 'acls', 'dns_records', 'load_balancer', 'qos_rules', 'other_config', 'external_ids'],
+  Logical_Switch_Port: ['name', 'type', 'addresses', 'port_security', 'options', 'parent_name', 'tag', 'dhcpv4_options', 'dhcpv6_options'],
   NB_Global: ['name'],
   NAT: ['type', 'external_ip', 'logical_ip', 'options', 'external_ids'],
   Port_Group: ['name', 'ports', 'acls'],
+  QoS: ['direction', 'priority', 'match', 'bandwidth', 'external_ids'],
+  Static_MAC_Binding: ['logical_port', 'ip', 'mac', 'override_dynamic_mac'],
 };
 
 export interface NorthboundOptions {
@@ -37,6 +40,8 @@ export interface NorthboundOptions {
 export class Northbound {
   private readonly replica: OvsdbReplica;
   private changing = 0;
+  /** Notices during own changes, less one for each of them: the rest is about others, or about the connection. */
+  private unexplained = 0;
 
   constructor(private readonly options: NorthboundOptions) {
     this.replica = new OvsdbReplica({
@@ -46,6 +51,7 @@ export class Northbound {
       keyOf: rowKey,
       onChange: () => {
         if (this.changing === 0) options.onForeignChange?.();
+        else this.unexplained += 1;
       },
     });
   }
@@ -115,7 +121,7 @@ export class Northbound {
 
   /** Nothing to do, and no error, where there is nothing of it. */
   remove(network: number): Promise<boolean> {
-    return this.alone(() => this.replica.transact(() => [...this.deletions(network, () => true), ...this.leavings(network, () => true)]));
+    return this.transact(() => [...this.deletions(network, () => true), ...this.leavings(network, () => true)]);
   }
 
   /** What OVN calls this deployment among others. */
@@ -139,7 +145,15 @@ export class Northbound {
 
   private change(network: number, plan: () => readonly OvsdbOperation[]): Promise<boolean> {
     const guard = { switchName: ovnNames(network).insideSwitch, owner: this.options.owner() };
-    return this.alone(() => this.replica.transact(() => guarded(this.replica, guard, plan())));
+    return this.transact(() => guarded(this.replica, guard, plan()));
+  }
+
+  private transact(plan: () => readonly OvsdbOperation[]): Promise<boolean> {
+    return this.alone(async () => {
+      const isChanged = await this.replica.transact(plan);
+      if (isChanged) this.unexplained -= 1;
+      return isChanged;
+    });
   }
 
   /** Rows and memberships that a port has beyond those wanted. */
@@ -154,19 +168,43 @@ export class Northbound {
       });
     };
     const name = this.replica.find('DNS', names.row('dns', port));
+    const routes = surplus('Logical_Router_Static_Route', 'route');
     const wantedGroups = keysOf('Port_Group');
     const uuid = this.replica.find('Logical_Switch_Port', port);
     const groups = [...this.replica.rows('Port_Group').values()].map((row) => String(row['name']));
     return [
       ...(name === undefined || keysOf('DNS').size > 0 ? [] : [deletion('DNS', name)]),
       ...this.without('Logical_Router', names.router, {
-        static_routes: surplus('Logical_Router_Static_Route', 'route'),
-        nat: surplus('NAT', 'proxied'),
+        static_routes: routes,
+        nat: [...surplus('NAT', 'proxied'), ...surplus('NAT', 'snat')],
       }),
+      ...this.without('Logical_Switch', names.insideSwitch, { qos_rules: surplus('QoS', 'limit') }),
+      ...this.withoutSources(network, routes),
       ...groups
         .filter((group) => uuid !== undefined && networkOfRow(group) === network && !wantedGroups.has(group))
         .flatMap((group) => this.without('Port_Group', group, { ports: [uuid ?? ''] })),
     ];
+  }
+
+  /** The router no longer accepts packets from the subnets of routes that go, unless the network has them otherwise. */
+  private withoutSources(network: number, routes: readonly string[]): OvsdbOperation[] {
+    if (routes.length === 0) return [];
+    const names = ovnNames(network);
+    const inward = [...this.replica.rows('Logical_Router_Static_Route')].filter(
+      ([, row]) => setStrings(row['output_port'])[0] === names.routerInsidePort,
+    );
+    const prefixes = (isGone: boolean): string[] =>
+      inward.filter(([uuid]) => routes.includes(uuid) === isGone).map(([, row]) => String(row['ip_prefix']));
+    const router = this.replica.row('Logical_Router_Port', this.replica.find('Logical_Router_Port', names.routerInsidePort));
+    const subnets = setStrings(router?.['networks']).flatMap((text) => parseCidr(text) ?? []);
+    const kept = new Set([...prefixes(false), ...subnets.map(networkOf).map(formatCidr)]);
+    const mutations = [['addresses', 'delete', ovsdbSet(prefixes(true).filter((prefix) => !kept.has(prefix)))]];
+    return ([4, 6] as const).map((family) => ({
+      op: 'mutate',
+      table: 'Address_Set',
+      where: [['name', '==', names.addresses(family)]],
+      mutations,
+    }));
   }
 
   private deletions(network: number, isSurplus: (table: RootTable, key: string) => boolean): OvsdbOperation[] {
@@ -220,6 +258,10 @@ export class Northbound {
       return await work();
     } finally {
       this.changing -= 1;
+      if (this.changing === 0) {
+        if (this.unexplained > 0) this.options.onForeignChange?.();
+        this.unexplained = 0;
+      }
     }
   }
 }

@@ -5,9 +5,9 @@ import { ovsdbMap, type OvsdbRow, setStrings } from '../../ovsdb/ovsdb-values.js
 import { planForward } from '../forward-rules.js';
 import { formatIp, parseIp } from '../ip-address.js';
 import type { OvnNames } from './ovn-names.js';
-import type { OvnLoadBalancer, OvnNetwork } from './ovn-network.js';
+import type { AddressedPort, OvnLoadBalancer, OvnNetwork } from './ovn-network.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
-import { rowName, wantedRow, type WantedRow } from './northbound-rows.js';
+import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-rows.js';
 import { parsePorts } from '../port-ranges.js';
 
 /** Addresses that the router hands to instances: forwards to one, load balancers to several. */
@@ -18,11 +18,19 @@ export const balancerRows = (network: OvnNetwork, names: OvnNames): WantedRow[] 
 
 const PROTOCOLS = ['tcp', 'udp'] as const;
 
+const INSIDE = 'inside';
+
+/**
+ * A whole address is translated by NAT on the router, and by a balancer only on the switch, for callers inside. On the router that
+ * balancer would catch the answers to instances that send from the address.
+ */
+export const isForRouter = ({ key }: RowName): boolean => !key.endsWith(`-${INSIDE}`);
+
 function forwardRows({ config }: OvnNetwork, names: OvnNames, forward: OvnNetwork['forwards'][number]): WantedRow[] {
   const { listen, target, ports } = planForward(config, forward);
   const address = formatIp(listen);
-  return PROTOCOLS.flatMap((protocol) => {
-    const targets: Record<string, string> = target === undefined ? {} : { [address]: formatIp(target) };
+  const byPort = PROTOCOLS.flatMap((protocol) => {
+    const targets: Record<string, string> = {};
     for (const map of ports.filter((one) => one.protocol === protocol))
       map.listen.forEach((port, index) => {
         const [only] = map.targetPorts;
@@ -32,6 +40,12 @@ function forwardRows({ config }: OvnNetwork, names: OvnNames, forward: OvnNetwor
     if (Object.keys(targets).length === 0) return [];
     return [wantedRow('Load_Balancer', names.loadBalancer(address, protocol), { protocol, vips: ovsdbMap(targets) })];
   });
+  if (target === undefined) return byPort;
+  return [
+    ...byPort,
+    wantedRow('NAT', names.row('forward', address), { type: 'dnat', external_ip: address, logical_ip: formatIp(target) }),
+    wantedRow('Load_Balancer', names.loadBalancer(address, INSIDE), { vips: ovsdbMap({ [address]: formatIp(target) }) }),
+  ];
 }
 
 function loadBalancerRows(network: OvnNetwork, names: OvnNames, balancer: OvnLoadBalancer): WantedRow[] {
@@ -107,8 +121,25 @@ const checkOptions = (config: OvnLoadBalancer['config']): Record<string, string>
   success_count: config['healthcheck.success_count'] || '3',
 });
 
+/** Lets health checks find their backends after a port has changed. @param ports All of the network. */
+export const probeRows = (network: OvnNetwork, names: OvnNames, ports: readonly AddressedPort[]): WantedRow[] =>
+  network.loadBalancers
+    .filter(({ config }) => isTrue(config['healthcheck']))
+    .flatMap(({ listenAddress, backends }) => {
+      const columns = { ip_port_mappings: ovsdbMap(probed({ config: network.config, ports }, backends)) };
+      return PROTOCOLS.map((protocol) => ({
+        table: 'Load_Balancer',
+        key: names.loadBalancer(listenAddress, protocol),
+        columns,
+        isPart: true,
+      }));
+    });
+
 /** Which port each address is checked through, and from where. */
-function probed(network: OvnNetwork, backends: OvnLoadBalancer['backends']): Record<string, string> {
+function probed(
+  network: Pick<OvnNetwork, 'config'> & { readonly ports: readonly AddressedPort[] },
+  backends: OvnLoadBalancer['backends'],
+): Record<string, string> {
   const mappings: Record<string, string> = {};
   for (const { target_address: target } of backends) {
     const family = parseIp(target)?.family;

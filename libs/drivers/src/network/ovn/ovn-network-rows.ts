@@ -1,4 +1,4 @@
-import { isTrue } from '@incus/api/go-text.js';
+import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { ovsdbMap, ovsdbSet } from '../../ovsdb/ovsdb-values.js';
 import { formatCidr, formatIp, parseCidr, type IpFamily, type IpInterface } from '../ip-address.js';
 import { durationSeconds } from './ovn-durations.js';
@@ -13,13 +13,13 @@ import {
   uplinkGateway,
 } from './ovn-addresses.js';
 import { groupRows, serviceRows } from './ovn-acl-rows.js';
-import { balancerRows } from './ovn-balancer-rows.js';
+import { balancerRows, isForRouter } from './ovn-balancer-rows.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork } from './ovn-network.js';
 import { peerRows, policy } from './ovn-peer-rows.js';
 import { portPart, portRows } from './ovn-port-rows.js';
 import { transitRows } from './ovn-transit-rows.js';
-import { rowName, type RowName, wantedRow, type WantedRow } from './northbound-rows.js';
+import { macBinding, rowName, type RowName, wantedRow, type WantedRow } from './northbound-rows.js';
 
 /** Which of several rows a column refers to. */
 export const namesIn = (rows: readonly WantedRow[], table: string): RowName[] =>
@@ -60,11 +60,12 @@ export function networkRows(network: OvnNetwork): WantedRow[] {
   const insideSwitch = wantedRow(
     'Logical_Switch',
     names.insideSwitch,
-    {},
+    { other_config: ovsdbMap(isTrue(network.config['bridge.multicast_snooping']) ? { mcast_snoop: 'true' } : {}) },
     {
       ports: namesIn(all, 'Logical_Switch_Port'),
       acls: namesIn(services, 'ACL'),
       dns_records: namesIn(all, 'DNS'),
+      qos_rules: namesIn(all, 'QoS'),
       load_balancer: namesIn(all, 'Load_Balancer'),
     },
   );
@@ -108,6 +109,7 @@ function routerRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnS
     .map(({ family, subnet }) =>
       wantedRow('Logical_Router_Static_Route', names.row('discard', family), { ip_prefix: subnet, nexthop: 'discard' }),
     );
+  const relay: Record<string, string> = isTrue(config['bridge.multicast_relay']) ? { mcast_relay: 'true' } : {};
   const own = [inside, ...policies, ...discards];
   const all = [...others, ...own];
   return [
@@ -116,13 +118,13 @@ function routerRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnS
       ...wantedRow(
         'Logical_Router',
         names.router,
-        { options: ovsdbMap({ always_learn_from_arp_request: 'false', dynamic_neigh_routers: 'true' }) },
+        { options: ovsdbMap({ always_learn_from_arp_request: 'false', dynamic_neigh_routers: 'true', ...relay }) },
         {
           ports: namesIn(all, 'Logical_Router_Port'),
           static_routes: namesIn(all, 'Logical_Router_Static_Route'),
           policies: namesIn(all, 'Logical_Router_Policy'),
           nat: namesIn(all, 'NAT'),
-          load_balancer: namesIn(all, 'Load_Balancer'),
+          load_balancer: namesIn(all, 'Load_Balancer').filter(isForRouter),
         },
       ),
       keepsLearned: network.transits.length > 0,
@@ -175,9 +177,11 @@ function gatewayRows({ uplink, config }: OvnNetwork, names: OvnNames, { address:
     nexthop: formatIp(gateway.address),
     output_port: names.routerOutsidePort,
   };
+  const hwaddr = uplink?.config[`ipv${family}.gateway.hwaddr`];
   const isNat = subnet !== undefined && isTrue(config[`ipv${family}.nat`]);
   return [
     ...(route === undefined ? [] : [wantedRow('Logical_Router_Static_Route', names.row('default', family), route)]),
+    ...(route !== undefined && hwaddr ? [macBinding(names.routerOutsidePort, route.nexthop, hwaddr)] : []),
     ...(isNat
       ? [
           wantedRow('NAT', names.row('snat', family), {
@@ -211,11 +215,12 @@ function dhcpRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnSub
 function dhcp4(network: OvnNetwork, router: string): Record<string, string> {
   const { config, hwaddr } = network;
   const servers = nameServers(network, 4);
+  const gateway = config['ipv4.dhcp.gateway'] || router;
   const routes = config['ipv4.dhcp.routes'] ?? '';
   return {
     server_id: router,
     server_mac: hwaddr,
-    router,
+    ...(gateway === 'none' ? {} : { router: gateway }),
     lease_time: String(durationSeconds(config['ipv4.dhcp.expiry'] || '1h') ?? 3600),
     mtu: config['bridge.mtu'] || '1500',
     domain_name: JSON.stringify(dnsDomain(config)),
@@ -239,7 +244,7 @@ function dhcp6(network: OvnNetwork): Record<string, string> {
 /** What the router tells IPv6 hosts. */
 function advertisement(network: OvnNetwork, subnets: readonly OvnSubnet[]): Record<string, string> {
   const { config } = network;
-  if (!subnets.some(({ family }) => family === 6)) return { send_periodic: 'false' };
+  if (isFalse(config['ipv6.ra']) || !subnets.some(({ family }) => family === 6)) return { send_periodic: 'false' };
   const [server] = nameServers(network, 6);
   const mode = !hasDhcp(config, 6) ? 'slaac' : isTrue(config['ipv6.dhcp.stateful']) ? 'dhcpv6_stateful' : 'dhcpv6_stateless';
   return {

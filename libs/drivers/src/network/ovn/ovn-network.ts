@@ -50,6 +50,8 @@ export interface OvnPort {
   readonly parent?: string;
 }
 
+export type AddressedPort = Pick<OvnPort, 'name' | 'ipv4' | 'ipv6'>;
+
 export interface OvnAcl {
   readonly id: number;
   readonly name: string;

@@ -1,11 +1,12 @@
 import { isTrue, listItems } from '@incus/api/go-text.js';
-import { ovsdbMap, ovsdbSet } from '../../ovsdb/ovsdb-values.js';
-import { formatIp, parseCidr, type IpAddress, type IpFamily } from '../ip-address.js';
+import { ovsdbMap, type OvsdbRow, ovsdbSet, setStrings } from '../../ovsdb/ovsdb-values.js';
+import { formatIp, parseCidr, parseIp, type IpAddress, type IpFamily } from '../ip-address.js';
 import { groupRows } from './ovn-acl-rows.js';
-import { ovnNames } from './ovn-names.js';
+import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';
 import { dnsDomain, hasDhcp } from './ovn-addresses.js';
 import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-rows.js';
+import { limitRows, portSecurity } from './ovn-port-limits.js';
 
 /** More addresses than this in one external route would each need an entry in the router. */
 const PROXIED_MAX = 4096;
@@ -25,11 +26,11 @@ export function portPart({ config, uplink }: Pick<OvnNetwork, 'config' | 'uplink
   const families = ([4, 6] as const).filter((family) => addressOf(family) !== undefined);
   const own = (family: IpFamily): string => `${addressOf(family) ?? ''}/${family === 4 ? 32 : 128}`;
   const listed = (keys: readonly string[]): string[] => keys.flatMap((key) => (port.config[key] ? listItems(port.config[key]) : []));
-  const routes = [...listed(ROUTE_KEYS), ...families.filter((family) => isTrue(config[`ipv${family}.l3only`])).map(own)];
+  const routes = [...new Set([...listed(ROUTE_KEYS), ...families.filter((family) => isTrue(config[`ipv${family}.l3only`])).map(own)])];
   const isProxied = uplink !== undefined && ['', 'l2proxy'].includes(uplink.config['ovn.ingress_mode'] ?? '');
   if (!isProxied) return { routes, proxied: [] };
   const direct = families.filter((family) => !isTrue(config[`ipv${family}.nat`])).flatMap((family) => addressOf(family) ?? []);
-  return { routes, proxied: [...direct, ...listed(ROUTE_KEYS.slice(2)).flatMap(addressesIn)] };
+  return { routes, proxied: [...new Set([...direct, ...listed(ROUTE_KEYS.slice(2)).flatMap(addressesIn)])] };
 }
 
 function addressesIn(route: string): string[] {
@@ -56,6 +57,7 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
       port.name,
       {
         addresses: ovsdbSet([[port.hwaddr, ...addresses].join(' '), ...(isTrue(port.config['security.promiscuous']) ? ['unknown'] : [])]),
+        port_security: ovsdbSet(portSecurity(port, routes)),
         parent_name: port.parent ?? NOTHING,
         tag: port.parent === undefined ? NOTHING : Number(port.config['vlan']),
       },
@@ -79,6 +81,8 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
         }),
       ];
     }),
+    ...limitRows(names, port),
+    ...externalAddressRows(network, names, port),
     ...proxied.map((address) =>
       wantedRow('NAT', names.row('proxied', port.name, address), {
         type: 'dnat_and_snat',
@@ -89,6 +93,16 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
     ),
   ];
 }
+
+/** The interface is seen outside with the address of a forward, not with that of its network. */
+const externalAddressRows = ({ forwards }: OvnNetwork, names: OvnNames, port: OvnPort): WantedRow[] =>
+  (['ipv4', 'ipv6'] as const).flatMap((family) => {
+    const [inside, text] = [port[family], port.config[`${family}.address.external`]];
+    const outside = text ? parseIp(text) : undefined;
+    const forward = outside && forwards.find(({ listenAddress }) => listenAddress === formatIp(outside));
+    if (inside === undefined || forward === undefined) return [];
+    return wantedRow('NAT', names.row('snat', port.name, family), { type: 'snat', external_ip: forward.listenAddress, logical_ip: inside });
+  });
 
 /** What a network gets with one more port, as additions to the rows that it has. @param network With this port only. */
 export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
@@ -103,7 +117,7 @@ export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] 
   const ports = named('Logical_Switch_Port');
   return [
     ...rows,
-    part('Logical_Switch', names.insideSwitch, { joins: { ports, dns_records: named('DNS') } }),
+    part('Logical_Switch', names.insideSwitch, { joins: { ports, dns_records: named('DNS'), qos_rules: named('QoS') } }),
     part('Logical_Router', names.router, { joins: { static_routes: named('Logical_Router_Static_Route'), nat: named('NAT') } }),
     // An access list that nobody had before comes with its rules.
     ...groupRows(network, names).map(({ refs = {}, ...row }): WantedRow => {
@@ -119,13 +133,9 @@ export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] 
   ];
 }
 
-/** Of `MAC IPv4 IPv6`, as ports have them. */
-export function addressesOf(text: string): {
-  readonly hwaddr: string;
-  readonly ipv4: string | undefined;
-  readonly ipv6: string | undefined;
-} {
-  const [hwaddr = '', ...addresses] = text.split(' ');
+/** Of a port's row, which has `MAC IPv4 IPv6`, and `unknown` beside it where the port is promiscuous. */
+export function addressesOf(row: OvsdbRow): Pick<OvnPort, 'ipv4' | 'ipv6'> {
+  const [, ...addresses] = (setStrings(row['addresses']).find((text) => text !== 'unknown') ?? '').split(' ');
   const find = (family: IpFamily): string | undefined => addresses.find((address) => address.includes(':') === (family === 6));
-  return { hwaddr, ipv4: find(4), ipv6: find(6) };
+  return { ipv4: find(4), ipv6: find(6) };
 }

@@ -18,11 +18,13 @@ const addressOrMode = (check: Check): Check => is.optional((value) => (value ===
 
 const duration: Check = (value) => (durationSeconds(value) === undefined ? `time: invalid duration ${quote(value)}` : undefined);
 
-/** Every key of an OVN network in 6.0.4 apart from those with a name of the user's in them. */
+/** Every key of an OVN network apart from those with a name of the user's in them. */
 export const OVN_RULES: Readonly<Record<string, Check>> = {
   'bridge.external_interfaces': is.optional(externalInterfaces),
   'bridge.hwaddr': is.optional(is.isMac),
   'bridge.mtu': is.optional(is.isMtu),
+  'bridge.multicast_relay': is.optional(is.isBool),
+  'bridge.multicast_snooping': is.optional(is.isBool),
   'dns.domain': is.oneLine,
   'dns.mode': is.optional(is.oneOf('managed', 'none')),
   'dns.nameservers': is.optional(is.listOf(is.isIp)),
@@ -33,6 +35,7 @@ export const OVN_RULES: Readonly<Record<string, Check>> = {
   'ipv4.address': addressOrMode(is.isIpv4Cidr),
   'ipv4.dhcp': is.optional(is.isBool),
   'ipv4.dhcp.expiry': is.optional(duration),
+  'ipv4.dhcp.gateway': is.optional((value) => (value === 'none' ? undefined : is.isIpv4(value))),
   'ipv4.dhcp.ranges': is.optional(is.listOf(is.isIpv4Range)),
   'ipv4.dhcp.routes': is.optional(is.isDhcpRouteList),
   'ipv4.l3only': is.optional(is.isBool),
@@ -44,6 +47,7 @@ export const OVN_RULES: Readonly<Record<string, Check>> = {
   'ipv6.l3only': is.optional(is.isBool),
   'ipv6.nat': is.optional(is.isBool),
   'ipv6.nat.address': is.optional(is.isIpv6),
+  'ipv6.ra': is.optional(is.isBool),
   network: is.oneLine,
   'security.acls': is.anything,
   'security.acls.default.egress.action': is.optional(is.oneOf(...ACL_ACTIONS)),

@@ -17,6 +17,7 @@ const SHARED = [
   'ipv4.dhcp.ranges',
   'ipv4.dhcp.routes',
   'ipv6.dhcp.stateful',
+  'ipv6.ra',
 ] as const;
 
 const family = (version: 4 | 6): KeyTexts => {
@@ -41,6 +42,9 @@ export const OVN_TEXTS: KeyTexts = {
   ...family(4),
   ...family(6),
   'bridge.hwaddr': ['MAC address of the router.', 'chosen by the server'],
+  'bridge.multicast_relay': ['The router passes multicast on between the network and others.', '`false`'],
+  'bridge.multicast_snooping': ['Sends multicast only to instances that have joined its group.', '`false`'],
+  'ipv4.dhcp.gateway': ['Gateway that DHCP announces, or `none`.', 'the router'],
   'bridge.mtu': ['Largest packet, in bytes.', 'what fits through a tunnel between members'],
   'dns.domain': ['Domain of the names of instances.', '`incus`'],
   'dns.mode': ['`managed`: instances are known by their names; `none`: no DNS names.', '`managed`'],

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import { listItems } from '@incus/api/go-text.js';
-import { eui64Address, formatIp, networkOf, nthAddress, parseCidr } from '../ip-address.js';
+import { eui64Address, formatIp, networkOf, nthAddress, parseCidr, parseIp } from '../ip-address.js';
 import { parseRange } from '../network-rules.js';
 import { probeAddress, subnetsOf, type OvnSubnet } from './ovn-addresses.js';
 import type { OvnNetwork } from './ovn-network.js';
@@ -74,6 +74,19 @@ export class PortAddressing {
       }
     throw new Fault('internal', 'Insufficient dynamic addresses allocated: the network has no free IPv4 address');
   }
+}
+
+/** Of interfaces with the same fixed address, such as copies, the first has it. @param held Addresses that none of them gets. */
+export function withUniqueAddresses<Nic extends PortAddresses>(nics: readonly Nic[], held: readonly string[] = []): Nic[] {
+  const seen = new Set(held);
+  const unique = (text: string | undefined): string | undefined => {
+    const ip = text === undefined ? undefined : parseIp(text);
+    const address = ip && formatIp(ip);
+    if (address === undefined || seen.has(address)) return undefined;
+    seen.add(address);
+    return address;
+  };
+  return nics.map((nic) => ({ ...nic, ipv4: unique(nic.ipv4), ipv6: unique(nic.ipv6) }));
 }
 
 /** IPv4 addresses as numbers: a large network has many thousands to look at. */

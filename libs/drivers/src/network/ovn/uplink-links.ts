@@ -4,6 +4,7 @@ import { ipBatch } from '../../host/ip.js';
 import { run } from '../../host/process.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
+import { interfaceState } from '../interface-state.js';
 import { parentInterface } from '../parent.driver.js';
 import type { OvnUplink } from './ovn-network.js';
 
@@ -23,8 +24,14 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink)
   // Nothing on this host leads there; others may have it.
   if (name === 'none') return;
   if (!(await isThere(name))) throw invalid(`Interface "${name}" of the uplink network "${uplink.name}" does not exist on this server`);
+  if ((await openVSwitch.bridges()).includes(name)) return openVSwitch.mapUplink(uplink.name, name);
   const bridge = bridgeOf(uplink);
   if (!(await isThere(`${name}/bridge`))) {
+    const isNew = !(await openVSwitch.chassis()).mappings.has(uplink.name);
+    if (isNew && (await interfaceState(name)).addresses.some(({ scope }) => scope === 'global'))
+      throw invalid(
+        `Interface "${name}" of the uplink network "${uplink.name}" has IP addresses, which would stop working. Remove them, or use a bridge as parent`,
+      );
     await ipBatch([`link set ${name} up`]);
     return openVSwitch.connectUplink(uplink.name, { bridge, name });
   }
@@ -46,7 +53,9 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink)
 
 /** Takes down what leads to uplinks that no network needs any more. @param isUsed By the uplink's name. */
 export async function disconnectUplinks(openVSwitch: OpenVSwitch, isUsed: (uplink: string) => boolean): Promise<void> {
-  for (const [uplink, bridge] of (await openVSwitch.chassis()).mappings) {
+  const { mappings, borrowed } = await openVSwitch.chassis();
+  for (const uplink of borrowed) if (!isUsed(uplink)) await openVSwitch.mapUplink(uplink, undefined);
+  for (const [uplink, bridge] of mappings) {
     if (!BRIDGE.test(bridge) || isUsed(uplink)) continue;
     await openVSwitch.disconnectUplink(uplink);
     if (await isThere(`${bridge}a`)) await run(['ip', 'link', 'delete', `${bridge}a`]);

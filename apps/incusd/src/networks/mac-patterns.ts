@@ -1,0 +1,14 @@
+import { findNetworkById } from '@incus/db/repositories/networks.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { DEFAULT_PROJECT } from '../access/caller.js';
+
+const KEY = 'network.hwaddr_pattern';
+
+/** For MAC addresses in a project: its own, else the server's. Undefined: the default. */
+export const macPatternOf = (view: View, project: string): string | undefined =>
+  getProject(view, project).config[KEY] || readServerConfig(view)[KEY] || undefined;
+
+export const macPatternOfNetwork = (view: View, id: number): string | undefined =>
+  macPatternOf(view, findNetworkById(view, '', id)?.project ?? DEFAULT_PROJECT);
