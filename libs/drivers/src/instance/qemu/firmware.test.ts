@@ -46,3 +46,13 @@ withFirmware('Secure Boot gets its keys when it is switched on, and loses them w
     expect(readFileSync(join(folder, 'qemu.nvram')).equals(readFileSync(OVMF))).toBe(isSecure);
   }
 });
+
+const SMALL = '/usr/share/OVMF/OVMF_VARS.ms.fd';
+
+(existsSync(SMALL) ? test : test.skip)('settings of the older, smaller firmware stay with that firmware', async () => {
+  writeFileSync(join(folder, 'OVMF_VARS.2MB.ms.fd'), Buffer.alloc(statSync(SMALL).size, 'boot entries'));
+  symlinkSync('OVMF_VARS.2MB.ms.fd', join(folder, 'qemu.nvram'));
+  expect(await prepareFirmware(spec())).toMatchObject({ code: '/usr/share/OVMF/OVMF_CODE.ms.fd' });
+  for (const name of ['qemu.nvram', 'OVMF_VARS.2MB.ms.fd'])
+    expect(readFileSync(join(folder, name), 'latin1').slice(0, 12)).toBe('boot entries');
+});

@@ -85,20 +85,20 @@ export async function prepareFirmware(spec: Pick<InstanceSpec, 'architecture' | 
   // A volume that came from elsewhere may hold links: QEMU opens what it finds with the rights of root.
   const isPlain = known !== undefined && (await lstat(kept).catch(() => undefined))?.isFile() === true;
   if (isPlain && (await exists(known.code))) return { kind: 'uefi', code: known.code, nvram: kept };
-  const chosen = await firstThatExists(pairs, ({ code, settings }) => [code, settings]);
+  const isOfOtherBuild = known === undefined && !isOfOtherMode(architecture, isSecure, present);
+  const left = isOfOtherBuild ? await settingsOfOtherBuild(volumePath, present, pairs) : undefined;
+  const chosen = await firstThatExists(left === undefined ? pairs : [left.pair], ({ code, settings }) => [code, settings]);
   if (chosen === undefined) {
     const what = isSecure ? 'UEFI firmware with Secure Boot' : 'UEFI firmware';
     throw new Fault('invalid', `${what} is missing: install the package "${architecture === 'aarch64' ? 'qemu-efi-aarch64' : 'ovmf'}"`);
   }
   const nvram = join(volumePath, basename(chosen.settings));
-  const begun =
-    known === undefined && !isOfOtherMode(architecture, isSecure, present)
-      ? await settingsOfOtherBuild(volumePath, present, chosen)
-      : undefined;
   await rm(`${nvram}.new`, { force: true });
-  await copyFile(begun ?? chosen.settings, `${nvram}.new`, constants.COPYFILE_EXCL);
+  await copyFile(left?.path ?? chosen.settings, `${nvram}.new`, constants.COPYFILE_EXCL);
   await rename(`${nvram}.new`, nvram);
-  if (present !== undefined && basename(present) !== basename(nvram)) await rm(join(volumePath, basename(present)), { force: true });
+  // Files of other builds stay: LXD chooses its firmware by their names, if it gets the machine back.
+  if (present !== undefined && basename(present) !== basename(nvram) && !isOfOtherBuild)
+    await rm(join(volumePath, basename(present)), { force: true });
   await rm(link, { force: true });
   await symlink(basename(nvram), link);
   return { kind: 'uefi', code: chosen.code, nvram };
@@ -112,8 +112,16 @@ const isOfOtherMode = (architecture: string, isSecure: boolean, linked = ''): bo
  * Settings that the firmware of another distribution or of LXD's snap has left, under a name of its own or under that of the link.
  * Systems without the usual path of a boot loader start only with them. Those of one size have one format.
  */
-async function settingsOfOtherBuild(volumePath: string, linked: string | undefined, { settings }: Pair): Promise<string | undefined> {
+async function settingsOfOtherBuild(
+  volumePath: string,
+  linked: string | undefined,
+  pairs: readonly Pair[],
+): Promise<{ readonly path: string; readonly pair: Pair } | undefined> {
   const path = join(volumePath, basename(linked ?? NVRAM));
   const found = await lstat(path).catch(() => undefined);
-  return found?.isFile() === true && found.size === (await stat(settings)).size ? path : undefined;
+  if (found?.isFile() !== true) return undefined;
+  for (const one of pairs)
+    if ((await exists(one.code)) && (await exists(one.settings)) && (await stat(one.settings)).size === found.size)
+      return { path, pair: one };
+  return undefined;
 }
