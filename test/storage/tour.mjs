@@ -40,7 +40,11 @@ export function takeoverInMachine(source, kinds, modules, match) {
   if (stock === undefined) throw new Error(`There is no ${source} for this machine`);
   const killAt = STEPS.filter((step) => new RegExp(match).test(step)).join(' ');
   return inMachine('takeover.sh', `SOURCE=${source} KINDS='${kinds.join(' ')}' KILL_AT='${killAt}'`, {
-    modules: [...modules, 'bridge', 'veth', 'overlay'],
+    modules: [...modules, 'bridge', 'veth', 'overlay', 'kvm_amd', 'vhost_vsock'],
+    memoryMib: 4096,
+    ...LEAN,
+    // The source wants KVM, and runs nothing with it.
+    hardware: ['-smp', '1', '-cpu', 'qemu64,+svm,+npt'],
     folders: { [`stock-${source}`]: join(cache, `stock-${source}`), 'libraries/libuv.so.1': libraryFile('libuv.so.1') },
   });
 }

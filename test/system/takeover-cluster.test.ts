@@ -2,8 +2,8 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
-import { SOURCE_KINDS, SourceServer } from '../fixtures/source-server.js';
+import { OvnStack } from '../fixtures/ovn-stack.js';
+import { ODD_TEXT, SOURCE_KINDS, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
 
 /** A cluster of three becomes one of ours: `lxd-to-incus` on one member, with `--cluster-member` on the others. */
@@ -17,7 +17,8 @@ const addressOf = (at: number): string => `127.0.0.${at + 1}:8443`;
 (SOURCE_KINDS.length === 0 ? describe.skip : describe).each(SOURCE_KINDS)('a cluster of $name', (kind) => {
   let members: SourceServer[] = [];
   let base = '';
-  /** Where OVN is there. An LXD finds it nowhere but in `/run`. */
+  /** Not in LXD 4.0. */
+  let hasGroups = false;
   let ovn: OvnStack | undefined;
   let overlay: string[] = [];
 
@@ -27,7 +28,7 @@ const addressOf = (at: number): string => `127.0.0.${at + 1}:8443`;
     ovn = await OvnStack.start('takeover');
     execFileSync('ip', ['link', 'add', UPLINK, 'type', 'bridge']);
     execFileSync('ip', ['link', 'set', UPLINK, 'up']);
-    for (const member of members) member.ok('config', 'set', `network.ovs.connection=${ovn.openVSwitch}`);
+    for (const member of members) member.useOpenVSwitch(ovn.openVSwitch);
     first?.ok('config', 'set', `network.ovn.northbound_connection=${ovn.northbound}`);
     for (const name of NAMES) first?.ok('network', 'create', 'wan', '--type=physical', `parent=${UPLINK}`, '--target', name);
     first?.ok('network', 'create', 'wan', '--type=physical', 'ipv4.gateway=10.109.0.1/24', 'ipv4.ovn.ranges=10.109.0.10-10.109.0.20');
@@ -65,10 +66,14 @@ cluster: {server_name: one, enabled: true}`);
 cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at + 1)}", cluster_token: "${token}",
   member_config: [{entity: storage-pool, name: default, key: source, value: ""}]}`);
     });
-    first?.ok('cluster', 'group', 'create', 'fast');
-    const place = { failure_domain: 'rack2', roles: ['database'], groups: ['default', 'fast'] };
-    first?.ok('query', '-X', 'PATCH', '-d', JSON.stringify(place), '/1.0/cluster/members/two');
-    if (kind.name === 'Incus' && ovnMissing() === undefined) await addOverlay();
+    hasGroups = first?.has('clustering_groups') === true;
+    if (hasGroups) {
+      first?.ok('cluster', 'group', 'create', 'fast');
+      const place = { failure_domain: 'rack2', roles: ['database', 'event-hub'], groups: ['default', 'fast'] };
+      first?.ok('query', '-X', 'PATCH', '-d', JSON.stringify(place), '/1.0/cluster/members/two');
+    }
+    first?.ok('profile', 'set', 'default', 'user.text', ODD_TEXT);
+    if (kind.name === 'Incus' && first?.canUseOvn === true) await addOverlay();
     execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), join(base, 'image')]);
     first?.ok('image', 'import', join(base, 'image/image.tar.xz'), '--alias', 'tiny');
     members.forEach((member, at) => {
@@ -99,7 +104,12 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
         .sort();
     expect(lines(second, 'list', '--format', 'csv', '--columns', 'nsL')).toEqual(['c0,RUNNING,one', 'c1,RUNNING,two', 'c2,RUNNING,three']);
     expect(NAMES.map((_, at) => first.incus('exec', `c${at}`, '--', 'cat', '/root/file'))).toEqual(['0\n', '1\n', '2\n']);
-    expect(third.incus('cluster', 'show', 'two')).toMatch(/failure_domain: rack2\n[^]*groups:\n- default\n- fast\n/);
+    expect(JSON.parse(third.incus('query', '/1.0/cluster/members/two'))).toMatchObject(
+      hasGroups
+        ? { failure_domain: 'rack2', groups: ['default', 'fast'], roles: expect.arrayContaining(['event-hub']) }
+        : { groups: ['default'] },
+    );
+    expect(second.incus('profile', 'get', 'default', 'user.text')).toBe(`${ODD_TEXT}\n`);
     // Every member has the same database, and takes changes.
     third.incus('profile', 'create', 'after');
     expect(lines(first, 'profile', 'list', '--format', 'csv', '--columns', 'n')).toEqual(['after', 'default']);
@@ -112,6 +122,11 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     const [first] = members as [SourceServer];
     const states = (): string[] => first.ok('list', '--format', 'csv', '--columns', 'ns').trim().split('\n').toSorted();
     await until(() => states().join() === 'c0,RUNNING,c1,RUNNING,c2,RUNNING', 60_000, 'the instances');
+    // No member has reset what another one knows about the owners of its files.
+    for (const name of ['c0', 'c1', 'c2']) {
+      first.ok('restart', '--force', name);
+      expect(first.ok('exec', name, '--', 'stat', '-c', '%u', '/root/file')).toBe('0\n');
+    }
     if (ovn === undefined) return;
     expect(ovn.names().filter(isNamed).toSorted()).toEqual(overlay);
     await expectConnected((server, ...args) => server.ok(...args));

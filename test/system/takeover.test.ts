@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
-import { SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
+import { OvnStack } from '../fixtures/ovn-stack.js';
+import { ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
 
 /** `lxd-to-incus` takes a running LXD or stock Incus over with everything in it, and goes back. */
@@ -29,7 +29,6 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   let server: SourceServer;
   let addresses: string;
   let inode: number;
-  /** Where OVN is there. An LXD finds it nowhere but in `/run`. */
   let ovn: OvnStack | undefined;
   let overlay: readonly string[] = [];
 
@@ -52,18 +51,42 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
       INSERT INTO instances_profiles (instance_id, profile_id, apply_order) SELECT i.id, p.id, 1 FROM instances i JOIN profiles p ON p.name = 'default'
         AND p.project_id = i.project_id WHERE i.name = 'machine';
       INSERT INTO instances_config (instance_id, key, value) SELECT id, 'volatile.uuid', '${randomUUID()}' FROM instances WHERE name = 'machine';
-      INSERT INTO storage_volumes (name, storage_pool_id, node_id, type, description, project_id, content_type) VALUES ('machine', ${pool}, 1, 3, '', ${project}, 1)`);
+      INSERT INTO storage_volumes (name, storage_pool_id, node_id, type, description, project_id) VALUES ('machine', ${pool}, 1, 3, '', ${project})`);
+    if (server.has('custom_block_volumes')) server.sql('UPDATE storage_volumes SET content_type = 1 WHERE type = 3');
+  };
+
+  /** What the source answered, by route. */
+  const answers = new Map<string, Record<string, unknown>>();
+
+  const addConfiguration = (): void => {
+    server.ok('storage', 'volume', 'create', 'default', 'store');
+    server.ok('config', 'set', 'storage.images_volume', 'default/store');
+    writeFileSync(join(server.dir, 'notes of mine'), 'mine');
+    const post = (route: string, body: { readonly name: string; readonly [field: string]: unknown }): void => {
+      server.ok('query', '--wait', '-X', 'POST', '-d', JSON.stringify(body), route);
+      const answer = JSON.parse(server.ok('query', `${route}/${body.name}`)) as Record<string, unknown>;
+      const isCompared = ([field]: [string, unknown]): boolean => field in body;
+      answers.set(`${route}/${body.name}`, Object.fromEntries(Object.entries(answer).filter(isCompared)));
+    };
+    post('/1.0/profiles', { name: 'odd', description: ODD_TEXT, config: { 'user.text': ODD_TEXT } });
+    post('/1.0/instances/stopped/backups', { name: 'kept' });
+    if (!server.has('network_dns_records')) return;
+    post('/1.0/network-acls', { name: 'web', ingress: [{ action: 'allow', state: 'enabled', description: ODD_TEXT }] });
+    post('/1.0/network-zones', { name: 'example.net', config: { 'dns.nameservers': 'ns.example.net' } });
+    post('/1.0/network-zones/example.net/records', { name: 'www', entries: [{ type: 'A', value: '192.0.2.1' }] });
   };
 
   const addOverlay = async (): Promise<void> => {
     ovn = await OvnStack.start('takeover');
-    server.ok('config', 'set', `network.ovn.northbound_connection=${ovn.northbound}`, `network.ovs.connection=${ovn.openVSwitch}`);
-    const options = ['ipv4.address=10.108.9.1/24', 'ipv4.nat=true', 'ipv6.address=none', 'ipv4.dhcp.ranges=10.108.9.50-10.108.9.60'];
+    server.useOpenVSwitch(ovn.openVSwitch);
+    server.ok('config', 'set', `network.ovn.northbound_connection=${ovn.northbound}`);
+    const options = ['ipv4.address=10.108.9.1/24', 'ipv4.nat=true', 'ipv6.address=none'];
     server.ok('network', 'create', 'blue', '--type=ovn', 'network=lan0', ...options);
+    // Takes the first address, which is free again when the other instance comes over.
+    server.ok('launch', 'tiny', 'early', '--network', 'blue');
     server.ok('launch', 'tiny', 'inner', '--network', 'blue');
-    await until(() => server.ok('list', 'inner', '--format', 'csv', '--columns', '4').includes('10.108.9.50'), 20_000, 'an address');
-    // It keeps its address, which is not the one that it would get now.
-    server.ok('network', 'unset', 'blue', 'ipv4.dhcp.ranges');
+    await until(() => server.ok('list', 'inner', '--format', 'csv', '--columns', '4').includes('10.108.9.3'), 20_000, 'an address');
+    server.ok('delete', '--force', 'early');
     overlay = inOvn();
   };
 
@@ -71,7 +94,7 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   const inOvn = (): string[] => {
     const isNamed = (text: string): boolean => !/^[0-9a-f-]{36}$/.test(text);
     const shown = ovn?.nbctl('show').replaceAll(/ [0-9a-f-]{36}\b|(?<=([0-9a-f]{2}:){5}[0-9a-f]{2}) [^"]*/g, '') ?? '';
-    return [...shown.split('\n'), ...(ovn?.names() ?? []).filter(isNamed)].toSorted();
+    return [...shown.split('\n'), ...(ovn?.names() ?? []).filter(isNamed)].map((line) => line.replaceAll('lxd', 'incus')).toSorted();
   };
 
   beforeAll(async () => {
@@ -79,8 +102,11 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     server = new SourceServer(kind, mkdtempSync('/tmp/incus-takeover-'));
     execFileSync('chmod', ['755', server.base]);
     mkdirSync(server.dir);
+    // Our state directory is a mount: it must stay one, and no rename leads into it.
+    for (const folder of [server.incusDir, join(server.base, 'disk')]) mkdirSync(folder, { recursive: true });
+    execFileSync('mount', ['--bind', join(server.base, 'disk'), server.incusDir]);
     server.start();
-    const ranges = ['ipv4.dhcp.ranges=10.107.9.100-10.107.9.200', 'ipv4.ovn.ranges=10.107.9.10-10.107.9.20'];
+    const ranges = ['ipv4.dhcp.ranges=10.107.9.100-10.107.9.200', ...(server.canUseOvn ? ['ipv4.ovn.ranges=10.107.9.10-10.107.9.20'] : [])];
     server.ok('network', 'create', 'lan0', 'ipv4.address=10.107.9.1/24', 'ipv6.address=none', 'ipv4.nat=true', ...ranges);
     server.ok('storage', 'create', 'default', 'dir');
     server.ok('storage', 'create', 'fast', 'btrfs', 'size=512MiB');
@@ -91,21 +117,22 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     server.ok('project', 'create', 'other', '-c', 'features.images=false', '-c', 'features.profiles=false');
     server.ok('storage', 'volume', 'create', 'default', 'data');
     server.ok('init', 'tiny', 'web');
-    server.ok('storage', 'volume', 'attach', 'default', 'data', 'web', '/mnt');
+    server.ok('storage', 'volume', 'attach', 'default', 'data', 'web', 'data', '/mnt');
     server.ok('start', 'web');
     server.ok('exec', 'web', '--', 'sh', '-c', 'echo old >/root/file; echo data >/mnt/file');
     server.ok(...(kind.name === 'LXD' ? ['snapshot', 'web', 'before'] : ['snapshot', 'create', 'web', 'before']));
     server.ok('storage', 'volume', 'snapshot', ...(kind.name === 'LXD' ? [] : ['create']), 'default', 'data', 'old');
     server.ok('exec', 'web', '--', 'sh', '-c', 'echo new >/root/file');
     server.ok('launch', 'tiny', 'db', '--storage', 'fast');
-    server.ok('launch', 'tiny', 'second', '--project', 'other');
+    server.ok('launch', 'tiny', 'second', '--ephemeral', '--project', 'other');
     server.ok('init', 'tiny', 'stopped');
     addMachine();
-    if (kind.name === 'Incus' && ovnMissing() === undefined) await addOverlay();
+    addConfiguration();
+    if (server.canUseOvn) await addOverlay();
     const certificate = join(server.base, 'client.crt');
     const made = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:secp384r1', '-nodes', '-subj', '/CN=someone'];
     execFileSync('openssl', [...made, '-keyout', join(server.base, 'client.key'), '-out', certificate], { stdio: 'ignore' });
-    server.ok('config', 'trust', ...(kind.name === 'LXD' ? ['add'] : ['add-certificate']), certificate, '--name', 'someone');
+    server.ok('config', 'trust', ...(kind.name === 'LXD' ? ['add'] : ['add-certificate']), certificate);
     server.ok('config', 'set', 'core.https_address', '127.0.0.1:18443');
     await until(() => addressOf(server.ok('list', 'web', '--format', 'csv', '--columns', '4')) !== '', 20_000, 'an address');
     addresses = `${macOf(server.ok('config', 'show', 'web'))} ${addressOf(server.ok('list', 'web', '--format', 'csv', '--columns', '4'))}`;
@@ -127,9 +154,24 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   test('a look changes nothing and says what there is', () => {
     const said = server.takeover('--dry-run');
     expect(said).toContain(`Source: ${kind.name} `);
-    expect(said).toContain(`${ovn === undefined ? 5 : 6} instances, 1 snapshot, 1 volume, 1 image, 2 storage pools`);
+    expect(said).toContain(`${ovn === undefined ? 5 : 6} instances, 1 snapshot, 2 volumes, 1 image, 2 storage pools`);
     expect(said).not.toContain('In the way');
     expect(server.ok('exec', 'web', '--', 'cat', '/root/file')).toBe('new\n');
+  });
+
+  test('all obstacles are named at once', () => {
+    server.sql(`INSERT INTO networks_config (network_id, key, value) SELECT id, 'bridge.mode', 'fan' FROM networks WHERE name = 'lan0';
+      INSERT INTO projects_config (project_id, key, value) VALUES (1, 'restricted.unheard', 'block')`);
+    const mounted = join(server.dir, 'backups');
+    execFileSync('mount', ['--bind', mounted, mounted]);
+    try {
+      expect(() => server.takeover('--yes')).toThrow(
+        /backups: is a mount point.*fan bridge.*OVN.*restricted\.unheard.*Nothing was changed/s,
+      );
+    } finally {
+      execFileSync('umount', [mounted]);
+      server.sql("DELETE FROM networks_config WHERE key = 'bridge.mode'; DELETE FROM projects_config WHERE key = 'restricted.unheard'");
+    }
   });
 
   test('everything runs again, with data, addresses and clients', async () => {
@@ -148,14 +190,27 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect((JSON.parse(answer) as { metadata: { auth: string } }).metadata.auth).toBe('trusted');
   });
 
+  test('configuration, leases, backups and images are as before, and can be changed', () => {
+    for (const [route, answer] of answers) expect(JSON.parse(server.incus('query', route))).toMatchObject(answer);
+    expect(server.incus('config', 'show', 'second', '--project', 'other')).toContain('ephemeral: true');
+    expect(server.incus('network', 'list-leases', 'lan0', '--format', 'csv')).toContain(`web,${addresses.replace(' ', ',')}`);
+    const resolved = execFileSync('dig', ['+short', '@10.107.9.1', `web.${kind.folder}`], { encoding: 'utf8' });
+    expect(resolved).toBe(`${addressOf(addresses)}\n`);
+    expect(readFileSync(join(server.incusDir, 'notes of mine'), 'utf8')).toBe('mine');
+    expect(existsSync(join(server.incusDir, 'backups/instances/stopped/kept'))).toBe(true);
+    server.incus('storage', 'volume', 'set', 'default', 'data', 'user.note=changed');
+    server.incus('init', 'tiny', 'fresh');
+    server.incus('delete', 'fresh');
+  });
+
   test('networks of OVN keep their addresses, and nothing of the source is left there', async () => {
     if (ovn === undefined) return;
     expect(inOvn()).toEqual(overlay);
     const listed = (): string => server.incus('list', 'inner', '--format', 'csv', '--columns', '4');
     await until(() => listed().includes('eth0'), 20_000, 'an address');
-    expect(listed()).toContain('10.108.9.50 ');
+    expect(listed()).toContain('10.108.9.3 ');
     server.incus('exec', 'inner', '--', 'ping', '-c1', '-W5', '10.107.9.1');
-    expect(ovn.nbctl('list', 'dhcp_options') + ovn.nbctl('list', 'dns')).not.toContain('incus_switch');
+    expect(ovn.nbctl('list', 'dhcp_options') + ovn.nbctl('list', 'dns')).not.toContain(`${kind.folder}_switch`);
   });
 
   test('a virtual machine starts with its disk and the boot entries of its firmware', () => {
@@ -167,12 +222,20 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   });
 
   test('the way back, with what the instances wrote meanwhile', () => {
+    if (kind.name === 'LXD') expect(() => server.daemon()).toThrow('run: lxd-to-incus --back');
     server.incus('exec', 'web', '--', 'sh', '-c', 'echo newer >/root/file');
     server.incus('snapshot', 'create', 'web', 'late');
     expect(() => server.takeover('--back')).toThrow('snapshot default/web/late');
     server.incus('snapshot', 'delete', 'web', 'late');
+    server.incus('rename', 'stopped', 'renamed');
+    expect(() => server.takeover('--back')).toThrow('Deleted or renamed since the takeover: instance default/stopped');
+    server.incus('rename', 'renamed', 'stopped');
+    expect(() => server.takeover('--commit', '--dry-run')).toThrow('cannot be used together');
     server.takeover('--back');
-    const running = server.ok('list', '--all-projects', '--format', 'csv', '--columns', 'ns').trim().split('\n').sort();
+    expect(server.ok('config', 'show', 'second', '--project', 'other')).toContain('ephemeral: true');
+    const running = ['default', 'other']
+      .flatMap((project) => server.ok('list', '--project', project, '--format', 'csv', '--columns', 'ns').trim().split('\n'))
+      .sort();
     expect(running).toEqual(expected());
     expect(server.ok(...CONTENT)).toBe('newer\ndata\n0\n0\n');
     server.ok(...(kind.name === 'LXD' ? ['restore', 'web', 'before'] : ['snapshot', 'restore', 'web', 'before']));
@@ -188,4 +251,12 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(server.ok('exec', 'web', '--', 'stat', '-c', '%u', '/mnt/file')).toBe('0\n');
     expect(readFileSync(join(server.base, 'source.log'), 'utf8')).not.toContain('level=fatal');
   });
+
+  test('killed while our daemon starts, it says what to do, and goes back', async () => {
+    const content = server.ok(...CONTENT);
+    await server.killTakeover(() => existsSync(join(server.incusDir, 'takeover/daemon.out')));
+    expect(() => server.takeover('--yes')).toThrow('Run "lxd-to-incus --back" first');
+    server.takeover('--back');
+    expect(server.ok(...CONTENT)).toBe(content);
+  }, 300_000);
 });

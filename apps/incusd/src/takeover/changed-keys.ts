@@ -2,7 +2,8 @@ import { removalNote } from '@incus/api/removed-keys.js';
 import { instanceConfigKey } from '@incus/api/instance-config-keys.js';
 import { serverConfigKey } from '@incus/api/server-config-keys.js';
 import type { Connection } from '@incus/db/store/connection.js';
-import { change, type Finding } from './finding.js';
+import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
+import { change, type Finding, obstacle } from './finding.js';
 
 /** Keys of LXD that are only called otherwise here; the last one until 4.0.8. */
 const RENAMED: Readonly<Record<string, string>> = {
@@ -24,6 +25,8 @@ const DEVICE_CONFIGS = [
   ['instances_snapshots', 'instance_snapshot'],
 ] as const;
 
+const WITHOUT_MAAS = 'Set "ipv4.address" and "ipv6.address" on interfaces, and publish their names with network zones';
+
 interface OwnedKey {
   readonly id: number;
   readonly key: string;
@@ -32,7 +35,11 @@ interface OwnedKey {
 
 /** Gives keys their new names, and removes what nothing here knows. */
 export function adjustKeys(taken: Connection): Finding[] {
+  // LXD 5.21 gives one to every volume. With it no change of the volume would be valid here.
+  for (const table of ['storage_volumes_config', 'storage_volumes_snapshots_config'])
+    taken.run(`DELETE FROM ${table} WHERE key = 'volatile.uuid'`);
   return [
+    ...applicationContainers(taken),
     ...serverKeys(taken),
     ...INSTANCE_CONFIGS.flatMap((place) => instanceKeys(taken, place)),
     ...networkKeys(taken),
@@ -40,13 +47,32 @@ export function adjustKeys(taken: Connection): Finding[] {
   ];
 }
 
+function applicationContainers(taken: Connection): Finding[] {
+  return taken
+    .all<{ name: string }>(
+      "SELECT i.name FROM instances i JOIN instances_config c ON c.instance_id = i.id WHERE key = 'volatile.container.oci' AND value = 'true'",
+    )
+    .map(({ name }) =>
+      obstacle(`instance "${name}"`, 'is an OCI container, which cannot run here', 'Move it to another server, or delete it'),
+    );
+}
+
+const lostServerKey = (key: string): Finding =>
+  change(`server configuration key "${key}"`, `is not taken over${removalNote('server', key)}`);
+
+/** Keys that the source has for this member alone. */
+export const lostLocalKeys = (local: SourceDatabase): Finding[] =>
+  local
+    .all<{ key: string }>("SELECT key FROM config WHERE value <> ''")
+    .flatMap(({ key }) => (serverConfigKey(key) === undefined ? [lostServerKey(key)] : []));
+
 function serverKeys(taken: Connection): Finding[] {
   const unknown = taken
     .all<{ id: number; key: string }>('SELECT id, key FROM config')
     .filter(({ key }) => !key.startsWith('user.') && serverConfigKey(key)?.scope !== 'global');
   return unknown.map(({ id, key }) => {
     taken.run('DELETE FROM config WHERE id = ?', id);
-    return change(`server configuration key "${key}"`, `is not taken over${removalNote('server', key)}`);
+    return lostServerKey(key);
   });
 }
 
@@ -63,13 +89,13 @@ function instanceKeys(taken: Connection, [table, column, owners, noun]: (typeof 
 }
 
 function networkKeys(taken: Connection): Finding[] {
+  taken.run("DELETE FROM networks_config WHERE key = 'bridge.mode' AND value = 'standard'");
   return taken
     .all<OwnedKey>('SELECT c.id, c.key, n.name AS owner FROM networks_config c JOIN networks n ON n.id = c.network_id')
-    .filter(({ key }) => removalNote('network', key) !== '')
     .filter(({ key }) => key.startsWith('maas.'))
     .map(({ id, key, owner }) => {
       taken.run('DELETE FROM networks_config WHERE id = ?', id);
-      return change(`network "${owner}"`, `loses the key "${key}"${removalNote('network', key)}`);
+      return change(`network "${owner}"`, `loses the key "${key}"${removalNote('device', key)}`, WITHOUT_MAAS);
     });
 }
 
@@ -82,7 +108,7 @@ function deviceKeys(taken: Connection): Finding[] {
     );
     return keys.map(({ id, key, owner }) => {
       taken.run(`DELETE FROM ${owners}_devices_config WHERE id = ?`, id);
-      return change(`${column.replace('_', ' ')} "${owner}"`, `loses the device key "${key}"${removalNote('device', key)}`);
+      return change(`${column.replace('_', ' ')} "${owner}"`, `loses the device key "${key}"${removalNote('device', key)}`, WITHOUT_MAAS);
     });
   });
 }

@@ -1,7 +1,9 @@
+import { mkdirSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { parseArgs } from 'node:util';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { tryLock } from '@incus/cluster/runtime/log/folder-lock.js';
 import type { Settings } from '../config/settings.js';
 import { VERSION } from '../config/version.js';
 import { createLog } from '../log.js';
@@ -23,13 +25,12 @@ Flags:
       --yes                    Do not ask
       --cluster-member         On the other members of a cluster, while lxd-to-incus runs on one of them
       --force                  With --back: also when something was made since the takeover
-      --ignore-version-check   Also take over versions that were never tried
+      --ignore-version-check   Also take over versions that are not supported
       --version                Print the version
   -h, --help                   Print this text
 
 INCUS_DIR is the state directory of Incus (default /var/lib/incus), LXD_DIR that of an LXD at an unusual place.`;
 
-/** LXD that was tried; a stock Incus likewise. */
 const VERSIONS = { lxd: { from: [4, 0], to: [5, 21] }, incus: { from: [6, 0], to: [7, 0] } } as const;
 
 interface Options {
@@ -62,7 +63,10 @@ export async function runTakeover(args: readonly string[], settings: Settings): 
     });
     if (values.help === true) return say(TAKEOVER_USAGE);
     if (values.version === true) return say(VERSION);
+    const modes = (['dry-run', 'back', 'commit'] as const).filter((mode) => values[mode] === true);
+    if (modes.length > 1) throw new Fault('invalid', `--${modes.join(' and --')} cannot be used together`);
     if (process.getuid?.() !== 0) throw new Fault('forbidden', 'This command must be run as root');
+    prepareProcess(settings.paths.dir);
     const takeover = new Takeover(settings, await driversOf(settings, createLog(settings)), ownProgram(settings), print);
     const options = {
       isDryRun: values['dry-run'] === true,
@@ -72,15 +76,23 @@ export async function runTakeover(args: readonly string[], settings: Settings): 
       ignoresVersion: values['ignore-version-check'] === true,
     };
     if (values.back === true) await takeover.back(options);
-    else if (values.commit === true) {
-      const left = await takeover.commit();
-      print(`The takeover is final.${left === undefined ? '' : ` The package of the source, and what is left in ${left}, can be removed`}`);
-    } else await takeOver(takeover, settings, options);
+    else if (values.commit === true) await takeover.commit();
+    else await takeOver(takeover, settings, options);
     return 0;
   } catch (error) {
     process.stderr.write(`Error: ${messageOf(error)}\n`);
     return 1;
   }
+}
+
+/** @throws Fault `conflict`: the command runs already */
+function prepareProcess(dir: string): void {
+  // Containers have to get through the folders that we make, and through those of a source that we start again.
+  process.umask(0o022);
+  // A terminal or pipe that has closed must not end the command between two steps.
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
+  mkdirSync(dir, { recursive: true, mode: 0o711 });
+  if (!tryLock(openSync(dir, 'r'))) throw new Fault('conflict', 'Another lxd-to-incus is running. Wait until it has ended');
 }
 
 /** Beside the helper program: packages and builds have the same tree. */
@@ -123,7 +135,7 @@ function checkVersion({ kind, version, label }: SourceServer, isIgnored: boolean
   const [major = 0, minor = 0] = version.split('.').map(Number);
   const isIn = (major - from[0] || minor - from[1]) >= 0 && (major - to[0] || minor - to[1]) <= 0;
   if (isIn || isIgnored) return;
-  throw new Fault('precondition', `${label} was never tried: ${from.join('.')} to ${to.join('.')} were. Use --ignore-version-check to try`);
+  throw new Fault('precondition', `${label} is not supported: ${from.join('.')} to ${to.join('.')} are. Use --ignore-version-check to try`);
 }
 
 function report(findings: readonly Finding[], content: readonly string[]): void {

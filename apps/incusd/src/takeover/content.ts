@@ -17,15 +17,26 @@ const CONTENT = [
 export const contentOf = (database: SourceDatabase): string[] =>
   CONTENT.flatMap((sql) => database.all<{ name: string }>(sql).map(({ name }) => name));
 
-/** @throws Fault `conflict`: since the takeover something was made that the source knows nothing of */
-export async function refuseLoss(own: DaemonPlace, before: readonly string[]): Promise<void> {
-  const { envelope } = await clientOf(own).raw<{ readonly text: string }>('GET', '/internal/sql?database=global&schema=0');
-  const database = SourceDatabase.fromDump(envelope.metadata.text);
-  const known = new Set(before);
-  const fresh = contentOf(database).filter((name) => !known.has(name));
+/**
+ * @param own Undefined: our daemon does not run, and `file` is read.
+ * @throws Fault `conflict`: the database of the source no longer matches what is in the pools
+ */
+export async function refuseLoss(own: DaemonPlace | undefined, file: string, before: readonly string[]): Promise<void> {
+  const reply = own && (await clientOf(own).raw<{ readonly text: string }>('GET', '/internal/sql?database=global&schema=0'));
+  const database = reply === undefined ? SourceDatabase.fromFile(file) : SourceDatabase.fromDump(reply.envelope.metadata.text);
+  const [known, present] = [new Set(before), new Set(contentOf(database))];
   database.close();
-  if (fresh.length === 0) return;
-  throw conflict(
-    `Made since the takeover, and unknown to the source: ${fresh.join(', ')}. Export what you need and delete it, or use --force, which leaves it behind`,
-  );
+  const fresh = [...present].filter((name) => !known.has(name));
+  const gone = before.filter((name) => !present.has(name));
+  const problems = [
+    ...(fresh.length === 0
+      ? []
+      : [
+          `Made since the takeover, and unknown to the source: ${fresh.join(', ')}. Export what you need and delete it, or use --force, which leaves it behind`,
+        ]),
+    ...(gone.length === 0
+      ? []
+      : [`Deleted or renamed since the takeover: ${gone.join(', ')}. Rename it back, or use --force and delete it on the source, too`]),
+  ];
+  if (problems.length > 0) throw conflict(problems.join('. '));
 }

@@ -146,3 +146,49 @@ test('peers of networks and backups of Incus 7.0', () => {
   expect(said.filter((line) => line.startsWith('obstacle'))).toEqual([]);
   taken.close();
 });
+
+const VOLUMES = `
+  CREATE TABLE storage_volumes (id INTEGER PRIMARY KEY, name TEXT, storage_pool_id INTEGER, node_id INTEGER, type INTEGER, project_id INTEGER);
+  INSERT INTO storage_volumes VALUES (1, 'web', 1, 1, 0, 1), (2, 'machine', 1, 1, 3, 1);`;
+
+test('LXD 4.0 has no groups of members, no content types, and its own name for thin pools', () => {
+  const dump = `${LXD_4} ${VOLUMES}
+    INSERT INTO nodes VALUES (2, 'two', '', '192.0.2.2:8443', 33, 190, NULL, 0, 2);
+    INSERT INTO storage_pools VALUES (2, 'thin', 'lvm', NULL, 1), (3, 'thick', 'lvm', NULL, 1);
+    INSERT INTO storage_pools_config VALUES (2, 3, NULL, 'lvm.use_thinpool', 'false'), (3, 2, 2, 'lvm.thinpool_name', 'mine');
+    UPDATE instances SET creation_date = 1500000000;`;
+  const { taken } = converted(dump, '4.0.0');
+  expect(taken.all('SELECT node_id FROM nodes_cluster_groups ORDER BY 1')).toEqual([{ node_id: 1 }, { node_id: 2 }]);
+  expect(taken.all('SELECT name FROM storage_volumes WHERE content_type = 1')).toEqual([{ name: 'machine' }]);
+  expect(taken.all("SELECT value FROM storage_pools_config WHERE key = 'lvm.thinpool_name' ORDER BY node_id")).toEqual([
+    { value: 'LXDThinPool' },
+    { value: 'mine' },
+  ]);
+  expect(taken.get('SELECT creation_date FROM instances')).toEqual({ creation_date: '2017-07-14T02:40:00.000Z' });
+  taken.close();
+});
+
+test('logins of LXD 5.21 do not become administrators, and its volumes lose their ids', () => {
+  const dump = `${LXD_4} ${VOLUMES}
+    CREATE TABLE identities (id INTEGER PRIMARY KEY);
+    INSERT INTO config VALUES (9, 'oidc.issuer', 'https://login.example.org');
+    CREATE TABLE storage_volumes_config (id INTEGER PRIMARY KEY, storage_volume_id INTEGER, key TEXT, value TEXT);
+    INSERT INTO storage_volumes_config VALUES (1, 1, 'volatile.uuid', 'x'), (2, 1, 'user.note', 'kept');`;
+  const { taken, said } = converted(dump, '5.21.0');
+  expect(taken.get("SELECT value FROM config WHERE key = 'authorization.client.oidc'")).toEqual({ value: 'groups' });
+  expect(said).toContain('change: users of OpenID Connect have no rights until they are in a group');
+  expect(taken.all('SELECT key FROM storage_volumes_config')).toEqual([{ key: 'user.note' }]);
+  taken.close();
+});
+
+test('OCI containers and the role "database-client" of Incus 7.0 are named', () => {
+  const dump = `${INCUS_7}
+    INSERT INTO instances_config VALUES (9, 7, 'volatile.container.oci', 'true');
+    CREATE TABLE nodes_roles (node_id INTEGER, role INTEGER);
+    INSERT INTO nodes_roles VALUES (1, 2), (1, 3);`;
+  const { taken, said } = converted(dump, '7.0.2');
+  expect(said).toContain('obstacle: instance "web" is an OCI container, which cannot run here');
+  expect(said).toContain('change: member "none" loses the role "database-client", and may become a voter');
+  expect(taken.all('SELECT role FROM nodes_roles')).toEqual([{ role: 2 }]);
+  taken.close();
+});

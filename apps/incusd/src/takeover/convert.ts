@@ -1,21 +1,20 @@
 import { WARNING_TYPES } from '@incus/api/warning-types.js';
+import { NODE_ROLES } from '@incus/db/repositories/nodes.repository.js';
 import type { Connection } from '@incus/db/store/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { otherIdentities } from '@incus/db/takeover/source-certificates.js';
 import { foreignTables, writeTakenDatabase } from '@incus/db/takeover/taken-database.js';
 import { adjustKeys } from './changed-keys.js';
 import { change, type Finding, obstacle } from './finding.js';
+import { upgradeRows } from './older-versions.js';
 import type { SourceServer } from './source-server.js';
 
 /** Tables of a source that need no successor: work that was under way, and how its cluster was put together. */
 const FORGOTTEN =
-  /^(schema|operations|.*_ref|nodes_roles|raft_.*|certificates.*|identities.*|auth_groups.*|identity_provider_groups.*|oidc_.*|secrets.*|replicators.*)$/;
+  /^(schema|operations|.*_ref|raft_.*|certificates.*|identities.*|auth_groups.*|identity_provider_groups.*|oidc_.*|secrets.*|replicators.*)$/;
 
 /** What the rows in them are, in the words of the contract. */
 const FEATURES: Readonly<Record<string, string>> = {
-  networks_load_balancers: 'network load balancers',
-  networks_peers: 'network peers',
-  networks_address_sets: 'network address sets',
   storage_buckets: 'storage buckets',
   placement_groups: 'placement groups',
   cluster_links: 'cluster links',
@@ -35,7 +34,11 @@ export function convert(
 ): Finding[] {
   const findings: Finding[] = [];
   writeTakenDatabase(file, source, Date.now(), (taken) => {
-    findings.push(...adjustKeys(taken));
+    if (server.kind === 'lxd') {
+      upgradeRows(taken, source);
+      keepDomains(taken);
+    }
+    findings.push(...adjustKeys(taken), ...adjustRoles(taken), ...restrictLogins(taken, source));
     adjustPaths(taken, server.dir, dir);
     adjustProjects(taken);
     forgetShifts(taken);
@@ -60,6 +63,28 @@ function withoutPlace(source: SourceDatabase): Finding[] {
       ? []
       : [change(`logins of ${people.join(', ')}`, 'are not taken over', 'Give them roles with "incus auth" afterwards')]),
   ];
+}
+
+/** Instances in bridges (type 0) and networks of OVN (3) stay `NAME.lxd`: the default here is `incus`. */
+function keepDomains(taken: Connection): void {
+  taken.run(`INSERT INTO networks_config (network_id, key, value) SELECT id, 'dns.domain', 'lxd' FROM networks
+    WHERE type IN (0, 3) AND id NOT IN (SELECT network_id FROM networks_config WHERE key = 'dns.domain')`);
+}
+
+/** A role of Incus 7.0. */
+const DATABASE_CLIENT = 3;
+
+function adjustRoles(taken: Connection): Finding[] {
+  const clients = taken.all<{ name: string }>('SELECT name FROM nodes JOIN nodes_roles ON node_id = id WHERE role = ?', DATABASE_CLIENT);
+  taken.run(`DELETE FROM nodes_roles WHERE role NOT IN (${Object.values(NODE_ROLES).join()})`);
+  return clients.map(({ name }) => change(`member "${name}"`, 'loses the role "database-client", and may become a voter'));
+}
+
+/** In LXD 5.21 a login alone gives no rights. Here it would give all of them, until there is a group. */
+function restrictLogins(taken: Connection, source: SourceDatabase): Finding[] {
+  if (!source.has('identities') || taken.get("SELECT 1 FROM config WHERE key = 'oidc.issuer'") === undefined) return [];
+  taken.run("INSERT INTO config (key, value) VALUES ('authorization.client.oidc', 'groups')");
+  return [change('users of OpenID Connect', 'have no rights until they are in a group', 'Create the groups again with "incus auth"')];
 }
 
 /** Pools and disks whose source lies below the state directory move with it. */

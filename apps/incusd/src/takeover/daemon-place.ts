@@ -1,10 +1,10 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
-import { inspectProcess, startDetached } from '@incus/drivers/host/detached.js';
+import { inspectProcess, isRunning, signalProcess, startDetached } from '@incus/drivers/host/detached.js';
 import { run, runOk } from '@incus/drivers/host/process.js';
 
 /** How a daemon is started again. */
@@ -75,6 +75,29 @@ export async function stopDaemon(place: DaemonPlace): Promise<void> {
   else if (await areInstalled(place.units)) await runOk(['systemctl', 'disable', '--now', ...place.units], { timeoutMs: STOP_MS });
 }
 
+/** Stops a daemon of ours that does not answer yet: it starts, or waits for its cluster. @param files It has one of them open. */
+export async function stopStartingDaemon(files: readonly string[]): Promise<void> {
+  const wanted = files.filter((file) => existsSync(file)).map((file) => realpathSync(file));
+  const daemons = readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid) && Number(pid) !== process.pid)
+    .flatMap((pid) => inspectProcess(Number(pid)) ?? [])
+    .filter(({ pid, argv }) => argv.some((word) => word.includes('incusd')) && openFiles(pid).some((file) => wanted.includes(file)));
+  for (const daemon of daemons) signalProcess(daemon, 'SIGPWR');
+  await until(() => !daemons.some(isRunning), STOP_MS, 'The daemon did not stop');
+}
+
+function openFiles(pid: number): string[] {
+  const unlessGone = (read: () => string[]): string[] => {
+    try {
+      return read();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+      throw error;
+    }
+  };
+  return unlessGone(() => readdirSync(`/proc/${pid}/fd`)).flatMap((file) => unlessGone(() => [readlinkSync(`/proc/${pid}/fd/${file}`)]));
+}
+
 /** The package of a stock Incus gives way to ours, and takes its units along. */
 export const areInstalled = async (units: readonly string[]): Promise<boolean> =>
   units.length > 0 && (await run(['systemctl', 'cat', ...units])).exitCode === 0;
@@ -113,12 +136,15 @@ async function startAsUnit({ units, env }: DaemonPlace, argv: readonly string[])
 /** What systemd tells a service about itself. */
 const SYSTEMD_OWN = /^(LISTEN_|NOTIFY_SOCKET$|INVOCATION_ID$|JOURNAL_STREAM$|SYSTEMD_EXEC_PID$)/;
 
-async function ready(place: DaemonPlace): Promise<void> {
+/** Resolves when the source has started the instances that it starts by itself. */
+export const autostartDone = (place: DaemonPlace): Promise<void> => ready(place, '/internal/ready');
+
+/** @param route By default one that does not wait for instances: whether they start is looked at one by one. */
+async function ready(place: DaemonPlace, route = '/1.0/projects'): Promise<void> {
   let reason = '';
   const serves = async (): Promise<boolean> => {
     try {
-      // Not /internal/ready, which waits for instances: whether they start is looked at one by one.
-      await clientOf(place).raw('GET', '/1.0/projects');
+      await clientOf(place).raw('GET', route);
       return true;
     } catch (error) {
       reason = messageOf(error);

@@ -1,4 +1,3 @@
-import { lstatSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { arriving } from '@incus/api/device-config.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -8,10 +7,19 @@ import { viewOf } from '@incus/db/store/views.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import { listZones } from '@incus/db/repositories/network-zones.repository.js';
+import { listProfiles } from '@incus/db/repositories/profiles.repository.js';
+import { listProjects } from '@incus/db/repositories/projects.repository.js';
+import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
+import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
 import type { Paths } from '../config/settings.js';
-import { ConfigChecks, refuseUnsupportedRun } from '../instances/config-checks.js';
+import { refuseUnsupportedRun } from '../instances/config-checks.js';
 import { networkDriver } from '../networks/network-drivers.port.js';
+import { checkZoneConfig } from '../networks/zones/zone-checks.js';
+import { checkProjectConfig } from '../projects/project-config.js';
 import type { Drivers } from './drivers.js';
+import { mountInTheWay } from './file-systems.js';
 import { type Finding, obstacle } from './finding.js';
 import type { SourceServer } from './source-server.js';
 
@@ -28,9 +36,9 @@ export async function inspect(file: string, server: SourceServer, paths: Paths, 
     const view = viewOf(taken, 1);
     const member = taken.get<{ name: string }>('SELECT name FROM nodes WHERE id = ?', nodeId)?.name ?? '';
     return [
-      ...diskFindings(taken, nodeId),
       ...(await poolFindings(view, server, paths, drivers, nodeId)),
       ...networkFindings(view, drivers, member),
+      ...configFindings(view, drivers, nodeId),
       ...instanceFindings(view, drivers, nodeId),
     ];
   } finally {
@@ -42,7 +50,7 @@ async function poolFindings(view: View, server: SourceServer, paths: Paths, { st
   const found: Finding[] = [];
   for (const pool of listStoragePools(view, nodeId)) {
     const about = `storage pool "${pool.name}"`;
-    const advice = 'Move its volumes to a pool of "dir" or "btrfs", or copy the instances over the network';
+    const advice = 'Move its volumes to another pool, or copy the instances over the network';
     if (!TAKEN_OVER.has(pool.driver)) {
       found.push(obstacle(about, `pools of the driver "${pool.driver}" are not taken over yet`, advice));
       continue;
@@ -54,63 +62,67 @@ async function poolFindings(view: View, server: SourceServer, paths: Paths, { st
       continue;
     }
     const from = join(server.dir, 'storage-pools', pool.name);
-    if (pool.config['source'] === join(paths.storagePools, pool.name) && !isOnSameDisk(from, paths.dir))
-      found.push(
-        obstacle(
-          about,
-          `lies on another file system than ${paths.dir}`,
-          `Mount that file system at ${paths.dir}, or move the volumes to another pool`,
-        ),
-      );
+    if (pool.config['source'] === join(paths.storagePools, pool.name) && (await isMountPoint(from))) found.push(mountInTheWay(from));
+    found.push(...volumeFindings(view, pool, await storage.require(pool.driver), nodeId));
   }
   return found;
 }
 
-/** Disks that the source keeps as devices of its pools. */
-const DISKS = `SELECT v.name, p.name AS pool FROM storage_volumes v JOIN storage_pools p ON p.id = v.storage_pool_id
-  WHERE v.content_type <> 0 AND v.type <> 1 AND p.driver IN ('zfs', 'lvm') AND (v.node_id = ? OR v.node_id IS NULL) ORDER BY v.name`;
-
-function diskFindings(taken: Connection, nodeId: number): Finding[] {
-  const advice = 'Move it to a pool of "dir" or "btrfs", or copy it over the network';
-  return taken
-    .all<{ name: string; pool: string }>(DISKS, nodeId)
-    .map(({ name, pool }) =>
-      obstacle(`disk "${name}" in storage pool "${pool}"`, 'is a block device, which is not taken over yet', advice),
-    );
+/** An obstacle if the check throws. */
+function refusalOf(about: string, check: () => void): Finding[] {
+  try {
+    check();
+    return [];
+  } catch (error) {
+    return [obstacle(about, messageOf(error), 'Change or delete it on the source')];
+  }
 }
 
-/** A rename leads nowhere else. */
-function isOnSameDisk(path: string, target: string): boolean {
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return true;
-  return statSync(path).dev === (statSync(target, { throwIfNoEntry: false }) ?? statSync('/var/lib')).dev;
+const named = (noun: string, name: string, project: string): string =>
+  `${noun} "${name}"${project === 'default' ? '' : ` of project "${project}"`}`;
+
+function volumeFindings(view: View, pool: Pick<PoolSpec, 'name' | 'driver'>, driver: StorageDriver, nodeId: number): Finding[] {
+  return listStorageVolumes(view, pool.name).flatMap(({ name, project, type, contentType, config, nodeId: owner = nodeId }) => {
+    if (owner !== nodeId || type === 'image') return [];
+    const about = named('volume', `${pool.name}/${name}`, project);
+    if (pool.driver === 'lvm' && contentType === 'block' && name.endsWith('.iso'))
+      return [obstacle(about, 'would be mistaken for a volume of type "iso"', 'Rename it on the source')];
+    // Old versions of LXD noted the size of a root disk in its volume, too.
+    return refusalOf(about, () => driver.validateVolume(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType));
+  });
 }
 
 function networkFindings(view: View, { networks }: Drivers, member: string): Finding[] {
   return listNetworks(view, member, undefined).flatMap(({ name, type, config }) => {
-    try {
-      networkDriver(networks, type).validate(name, config);
-      return [];
-    } catch (error) {
-      return [obstacle(`network "${name}"`, messageOf(error), 'Change or delete it on the source')];
-    }
+    const about = `network "${name}"`;
+    if (config['bridge.mode'] === 'fan')
+      return [obstacle(about, 'is a fan bridge, which Incus removed', 'Replace it with a network of OVN, or a bridge with "tunnel.*"')];
+    return refusalOf(about, () => networkDriver(networks, type).validate(name, config));
   });
+}
+
+/** A key that is unknown here would have no effect, such as a restriction of a project, and would make every later change invalid. */
+function configFindings(view: View, { checks }: Drivers, nodeId: number): Finding[] {
+  const pools = listStoragePools(view, nodeId).map(({ name }) => name);
+  return [
+    ...listProjects(view).flatMap(({ name, config }) => refusalOf(`project "${name}"`, () => checkProjectConfig(config, pools))),
+    ...listProfiles(view, undefined).flatMap(({ name, project, config, devices }) =>
+      refusalOf(named('profile', name, project), () => checks(view).profile({ config, devices }, project, arriving(devices))),
+    ),
+    ...listZones(view, undefined).flatMap(({ name, config }) => refusalOf(`network zone "${name}"`, () => checkZoneConfig(config))),
+  ];
 }
 
 function instanceFindings(view: View, { checks }: Drivers, nodeId: number): Finding[] {
   return listInstances(view, undefined).flatMap((instance) => {
     if (instance.nodeId !== nodeId) return [];
     const { name, project, type, config, devices, expandedConfig, expandedDevices } = instance;
-    const about = `instance "${name}"${project === 'default' ? '' : ` of project "${project}"`}`;
+    const about = named('instance', name, project);
     if (instance.stateful) return [obstacle(about, 'has saved memory that only the source can read', 'Start it there')];
-    try {
+    return refusalOf(about, () => {
       const layers = { name, own: { config, devices }, expanded: { config: expandedConfig, devices: expandedDevices } };
       checks(view).instance(type, layers, project, arriving(expandedDevices));
       refuseUnsupportedRun(expandedConfig);
-      return [];
-    } catch (error) {
-      return [obstacle(about, messageOf(error), 'Change it on the source')];
-    }
+    });
   });
 }
-
-export type ChecksOf = (view: View) => ConfigChecks;

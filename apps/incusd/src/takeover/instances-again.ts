@@ -2,7 +2,7 @@ import type { Instance } from '@incus/api/instance.js';
 import type { Warning } from '@incus/api/warning.js';
 import { isFalseOrEmpty } from '@incus/api/go-text.js';
 import { atOnce } from '@incus/base/at-once.js';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/calls.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Connection } from '@incus/db/store/connection.js';
@@ -12,9 +12,13 @@ import { until } from './daemon-place.js';
 export interface RunningInstance {
   readonly project: string;
   readonly name: string;
+  /** 1: a stop would delete it, so it is persistent until it runs again. */
+  readonly ephemeral?: number;
 }
 
-const keyOf = ({ project, name }: Pick<Instance, 'project' | 'name'>): string => `${project}/${name}`;
+type Named = Pick<Instance, 'project' | 'name'>;
+
+const keyOf = ({ project, name }: Named): string => `${project}/${name}`;
 
 /** So long all of them may take to start. */
 const START_MS = 1_800_000;
@@ -24,19 +28,22 @@ const LOOK_MS = 500;
 /** Instances that run on the source. */
 export const ranBefore = (source: SourceDatabase, nodeId: number): RunningInstance[] =>
   source.all(
-    `SELECT p.name AS project, i.name FROM instances i JOIN projects p ON p.id = i.project_id
+    `SELECT p.name AS project, i.name, i.ephemeral FROM instances i JOIN projects p ON p.id = i.project_id
      JOIN instances_config c ON c.instance_id = i.id AND c.key = 'volatile.last_state.power' AND c.value = 'RUNNING' WHERE i.node_id = ?`,
     nodeId,
   );
 
 /** They stopped before the source wrote its database for the last time: our daemon starts what ran. */
 export function markRunning(taken: Connection, ran: readonly RunningInstance[]): void {
-  for (const { project, name } of ran)
+  const id = '(SELECT i.id FROM instances i JOIN projects p ON p.id = i.project_id WHERE p.name = ? AND i.name = ?)';
+  for (const { project, name } of ran) {
     taken.run(
-      `UPDATE instances_config SET value = 'RUNNING' WHERE key = 'volatile.last_state.power' AND instance_id =
-         (SELECT i.id FROM instances i JOIN projects p ON p.id = i.project_id WHERE p.name = ? AND i.name = ?)`,
-      ...[project, name],
+      `UPDATE instances_config SET value = 'RUNNING' WHERE key = 'volatile.last_state.power' AND instance_id = ${id}`,
+      project,
+      name,
     );
+    taken.run(`UPDATE instances SET ephemeral = 0 WHERE id = ${id}`, project, name);
+  }
 }
 
 /**
@@ -59,6 +66,20 @@ export async function awaitInstances(client: IncusClient, ran: readonly RunningI
     return waiting.size === 0;
   };
   await until(settled, START_MS, () => `These instances did not start: ${[...waiting.keys()].join(', ')}`, LOOK_MS);
+  for (const instance of ran) await setEphemeral(client, instance, true);
+}
+
+export async function setEphemeral(client: IncusClient, { project, name, ephemeral }: RunningInstance, isOn: boolean): Promise<void> {
+  if (ephemeral === 1) await client.raw('PATCH', path`/1.0/instances/${name}?project=${project}`, { body: { ephemeral: isOn } });
+}
+
+/** Project by project: early versions of LXD 4.0 cannot list all at once. */
+async function instancesOf(client: IncusClient, projects: ReadonlySet<string>): Promise<Instance[]> {
+  const lists = [...projects].map(async (project) => {
+    const { envelope } = await client.raw<Instance[]>('GET', path`/1.0/instances?recursion=1&project=${project}`);
+    return envelope.metadata.map((instance) => ({ ...instance, project }));
+  });
+  return (await Promise.all(lists)).flat();
 }
 
 /** What instances could start without, and would miss. */
@@ -82,10 +103,9 @@ function startsByHand({ expanded_config: config = {} }: Instance): boolean {
   return wish !== '' && isFalseOrEmpty(wish);
 }
 
-const start = (client: IncusClient, instance: RunningInstance): Promise<void> =>
-  setState(client, instance, { action: 'start', timeout: -1 });
+const start = (client: IncusClient, instance: Named): Promise<void> => setState(client, instance, { action: 'start', timeout: -1 });
 
-async function setState(client: IncusClient, { project, name }: RunningInstance, state: object): Promise<void> {
+async function setState(client: IncusClient, { project, name }: Named, state: object): Promise<void> {
   const operation = await client.useProject(project).operation('PUT', path`/1.0/instances/${name}/state`, state);
   await operation.wait();
 }
@@ -101,11 +121,12 @@ const STOP_SECONDS = 30;
  * highest priority first. What does not stop by itself is stopped.
  */
 export async function stopInstances(client: IncusClient, running: readonly RunningInstance[]): Promise<void> {
-  const { envelope } = await client.raw<Instance[]>('GET', '/1.0/instances?recursion=1&all-projects=true');
+  for (const instance of running) await setEphemeral(client, instance, false);
+  const all = await instancesOf(client, new Set(running.map(({ project }) => project)));
   const wanted = new Set(running.map(keyOf));
   // In the order in which our daemon starts them: none of them is away for the whole time.
-  const instances = envelope.metadata
-    .filter((instance) => wanted.has(keyOf(instance)) && instance.status === 'Running')
+  const instances = all
+    .filter((instance) => wanted.has(keyOf(instance)) && instance.status !== 'Stopped')
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const priorityOf = ({ expanded_config: config = {} }: Instance): number => Number(config['boot.stop.priority'] ?? 0);
   const priorities = [...new Set(instances.map(priorityOf))].sort((a, b) => b - a);
@@ -126,14 +147,21 @@ export async function stopInstances(client: IncusClient, running: readonly Runni
   }
 }
 
-/** On the source, which starts most of them by itself. */
-export async function startAgain(client: IncusClient, ran: readonly RunningInstance[]): Promise<void> {
+/** On the source, which starts most of them by itself. @returns A line for each one that does not start. */
+export async function startAgain(client: IncusClient, ran: readonly RunningInstance[]): Promise<string[]> {
+  const failures: string[] = [];
   await atOnce(ran, AT_ONCE, async (instance) => {
-    if ((await statusOf(client, instance)) !== 'Running') await start(client, instance);
+    try {
+      if ((await statusOf(client, instance)) === 'Stopped') await start(client, instance);
+      await setEphemeral(client, instance, true);
+    } catch (error) {
+      failures.push(`Instance "${keyOf(instance)}" did not start: ${messageOf(error)}`);
+    }
   });
+  return failures;
 }
 
-async function statusOf(client: IncusClient, { project, name }: RunningInstance): Promise<string> {
+async function statusOf(client: IncusClient, { project, name }: Named): Promise<string> {
   const { envelope } = await client.raw<Instance>('GET', path`/1.0/instances/${name}?project=${project}`);
   return envelope.metadata.status;
 }

@@ -114,7 +114,7 @@ test.each(['before', 'after'] as const)('a takeover that is killed %s any of its
     if (note?.current.stage === 'moving') expect(() => refuseForeignState(join(folder, 'incus'))).toThrow('lxd-to-incus --back');
     // An LXD finds its database or the sign, never an empty place for a new one.
     if (!existsSync(join(folder, 'lxd/database/global')))
-      expect(readFileSync(join(folder, 'lxd/database'), 'utf8')).toContain('taken over');
+      expect(readFileSync(join(folder, 'lxd/database/patch.local.sql'), 'utf8')).toContain('taken over');
     TakeoverJournal.find(join(folder, 'incus'))?.undo();
     expect(files()).toEqual(whole);
     TakeoverJournal.find(join(folder, 'incus'))?.end();
@@ -133,4 +133,15 @@ test.each(['before', 'after'] as const)('so does a way back that is killed %s an
     expect(files()).toEqual(whole);
     TakeoverJournal.find(join(folder, 'incus'))?.end();
   }
+});
+
+test('a pool that was made since the takeover outlives the way back', () => {
+  fill();
+  const journal = begin();
+  move(journal);
+  writeFileSync(join(folder, 'incus/disks/new.img'), 'new pool');
+  journal.undo();
+  const kept = journal.keepNewPools() ?? '';
+  journal.end();
+  expect(readFileSync(join(kept, 'disks/new.img'), 'utf8')).toBe('new pool');
 });

@@ -7,13 +7,15 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   renameSync,
   rmdirSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, faultFrom } from '@incus/base/fault.js';
 import type { DaemonPlace } from './daemon-place.js';
 import type { RunningInstance } from './instances-again.js';
 import type { ShiftedTree } from './shifted-owners.js';
@@ -27,7 +29,7 @@ export type Stage = 'preparing' | 'moving' | 'starting' | 'taken' | 'returning';
 /** Something that was done to files. Safe to take back when it was not done, or twice. */
 export type FileStep =
   | { readonly kind: 'rename'; readonly from: string; readonly to: string }
-  /** A new file, where a folder was. */
+  /** A link to a stand-in, where a folder was. */
   | { readonly kind: 'create'; readonly path: string }
   /** From here on our state directory was filled: whatever is in it goes when this is taken back. */
   | { readonly kind: 'fill' };
@@ -62,6 +64,9 @@ export interface TakeoverNote {
 /** Folder below INCUS_DIR with the note, and with what was there before. */
 export const takeoverFolder = (dir: string): string => join(dir, FOLDER);
 const FOLDER = 'takeover';
+/** Their entries move one by one: pools that are made after the takeover do not go back. */
+export const POOL_FOLDERS = ['storage-pools', 'disks'];
+const LEFT_BEHIND = 'left-behind-';
 const notePath = (dir: string): string => join(takeoverFolder(dir), 'takeover.json');
 
 /**
@@ -96,18 +101,23 @@ export class TakeoverJournal {
 
   /** Notes the step, then does it. Nothing happens where there is nothing to move. */
   rename(from: string, to: string): void {
-    if (!existsSync(from)) return;
+    if (!isPresent(from)) return;
     this.add({ kind: 'rename', from, to });
     mkdirSync(dirname(to), { recursive: true });
     renameSync(from, to);
   }
 
-  /** Moves a folder aside and puts a file in its place. Both are noted in one step: a server that finds neither makes an empty database. */
-  exchange(folder: string, aside: string, content: string): void {
+  /**
+   * Moves a folder aside and puts a link to a stand-in with one file in its place.
+   * Both are noted in one step: a server that finds neither makes an empty database.
+   */
+  exchange(folder: string, aside: string, file: string, content: string): void {
     if (!existsSync(folder)) return;
     this.change({ steps: [...this.note.steps, { kind: 'rename', from: folder, to: aside }, { kind: 'create', path: folder }] });
+    mkdirSync(standIn(folder), { recursive: true, mode: 0o700 });
+    writeFileSync(join(standIn(folder), file), content, { flush: true });
     renameSync(folder, aside);
-    writeFileSync(folder, content, { mode: 0o600 });
+    symlinkSync(standIn(folder), folder);
   }
 
   /** Our state directory is empty, and is filled from now on. */
@@ -119,9 +129,9 @@ export class TakeoverJournal {
   undo(): void {
     for (let steps = this.note.steps; steps.length > 0; steps = this.note.steps) {
       const [last] = steps.slice(-1);
-      if (last?.kind === 'create') removeFile(last.path);
+      if (last?.kind === 'create') removeStandIn(last.path);
       else if (last?.kind === 'fill') this.empty();
-      else if (last !== undefined && existsSync(last.to)) putBack(last.to, last.from);
+      else if (last !== undefined && isPresent(last.to)) putBack(last.to, last.from);
       this.change({ steps: steps.slice(0, -1) });
     }
   }
@@ -134,6 +144,15 @@ export class TakeoverJournal {
       rmSync(join(after, name), { recursive: true, force: true });
       renameSync(join(this.dir, name), join(after, name));
     }
+  }
+
+  /** After {@link undo}: keeps the pools that were made since the takeover. @returns Their folder; undefined: there are none. */
+  keepNewPools(): string | undefined {
+    const after = join(takeoverFolder(this.dir), 'after');
+    if (!POOL_FOLDERS.some((name) => existsSync(join(after, name)) && readdirSync(join(after, name)).length > 0)) return undefined;
+    const kept = join(this.dir, `${LEFT_BEHIND}${this.note.startedAt}`);
+    renameSync(after, kept);
+    return kept;
   }
 
   /** Nothing can be taken back any more. What was kept for it goes, too. */
@@ -149,15 +168,22 @@ export class TakeoverJournal {
   private save(): void {
     const path = notePath(this.dir);
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    writeFileSync(`${path}.new`, `${JSON.stringify(this.note, undefined, 2)}\n`, { mode: 0o600 });
-    sync(`${path}.new`);
+    try {
+      writeFileSync(`${path}.new`, `${JSON.stringify(this.note, undefined, 2)}\n`, { mode: 0o600, flush: true });
+    } catch (error) {
+      throw faultFrom(`Could not write ${path}. Make room there, and run "lxd-to-incus --back"`, error);
+    }
     renameSync(`${path}.new`, path);
     sync(dirname(path));
   }
 }
 
-/** Everything in our state directory but our own notes. */
-export const namesIn = (dir: string): string[] => readdirSync(dir).filter((name) => name !== FOLDER);
+/** Everything in our state directory that belongs to a server. */
+export const namesIn = (dir: string): string[] =>
+  readdirSync(dir).filter((name) => name !== FOLDER && name !== 'lost+found' && !name.startsWith(LEFT_BEHIND));
+
+/** Also a link that leads nowhere from its new place. */
+const isPresent = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 
 function putBack(from: string, to: string): void {
   if (existsSync(to) && !removeEmpty(to))
@@ -166,9 +192,13 @@ function putBack(from: string, to: string): void {
   renameSync(from, to);
 }
 
-/** What is a folder was never replaced. */
-function removeFile(path: string): void {
-  if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === true) rmSync(path);
+const standIn = (folder: string): string => `${folder}.stand-in`;
+
+function removeStandIn(path: string): void {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  // Earlier versions put a file there.
+  if (found?.isFile() === true || (found?.isSymbolicLink() === true && readlinkSync(path) === standIn(path))) rmSync(path);
+  rmSync(standIn(path), { recursive: true, force: true });
 }
 
 /** Folders without files: the source makes them even when it does not start. @returns Whether it is gone. */

@@ -1,13 +1,24 @@
-import { existsSync, lstatSync, readdirSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { instanceKey } from '../instances/instance-spec.js';
-import { namesIn, takeoverFolder, type TakeoverJournal } from './journal.js';
+import { namesIn, POOL_FOLDERS, takeoverFolder, type TakeoverJournal } from './journal.js';
 
-/** What a server keeps under the same names as we do. Whole folders: what is in them belongs to nobody else. */
-const FOLDERS = ['images', 'backups', 'networks'];
-/** By these clients and other members know the server. */
-const IDENTITY = ['server.crt', 'server.key', 'cluster.crt', 'cluster.key', 'server.ca', 'ca.crl'];
+/** What only the source can use, or what the daemon makes again. */
+const SOURCE_OWN =
+  /^(database.*|(containers|virtual-machines)(-snapshots)?|snapshots|devices|devlxd|guestapi|shmounts|security|logs|cache|run|.*\.socket(\.user)?)$/;
+/** As links they lead to custom volumes, and the daemon makes them again from the configuration. */
+const MAY_BE_VOLUMES = ['images', 'backups'];
+
+/** What moves as a whole: images, backups, networks, certificates, and files of the operator. @param dir Ours, which may be in `from`. */
+export const movedNames = (from: string, dir: string): string[] =>
+  namesIn(from)
+    .filter((name) => !SOURCE_OWN.test(name) && !POOL_FOLDERS.includes(name) && !isWithin(dir, join(from, name)))
+    .filter((name) => !MAY_BE_VOLUMES.includes(name) || !leadsToVolume(join(from, name)));
+
+const leadsToVolume = (path: string): boolean => lstatSync(path).isSymbolicLink() && readlinkSync(path).includes('/storage-pools/');
+
+export const isWithin = (path: string, folder: string): boolean => join(path, '/').startsWith(join(folder, '/'));
 
 /** Puts everything in our state directory aside: an empty installation's, or that of the stock Incus whose place we take. */
 export function setAside(journal: TakeoverJournal, dir: string): string {
@@ -17,24 +28,28 @@ export function setAside(journal: TakeoverJournal, dir: string): string {
   return aside;
 }
 
-/** Stands where the source's database was, so that the source does not begin an empty one. */
-const SIGN = 'This server was taken over by Incus. To restore it, run: lxd-to-incus --back\n';
+/** LXD runs this when it starts, and fails with the name of the table that it misses. */
+const SIGN = 'SELECT * FROM "This server was taken over by Incus. To restore it, run: lxd-to-incus --back";\n';
 
 /** A source that is started now fails with an error that names `--back`, and does not make an empty database. */
 export const putUpSign = (journal: TakeoverJournal, dir: string): void =>
-  journal.exchange(join(dir, 'database'), join(dir, 'database.before-takeover'), SIGN);
+  journal.exchange(join(dir, 'database'), join(dir, 'database.before-takeover'), 'patch.local.sql', SIGN);
 
 /** Renames what we go on with: no file is copied, and each keeps its inode. */
 export function moveFiles(journal: TakeoverJournal, from: string, dir: string): void {
-  for (const folder of ['storage-pools', 'disks'])
+  for (const folder of POOL_FOLDERS)
     for (const name of entriesOf(join(from, folder))) journal.rename(join(from, folder, name), join(dir, folder, name));
-  // A link leads to a custom volume: the daemon makes it anew from the configuration.
-  for (const folder of FOLDERS) if (isFolder(join(from, folder))) journal.rename(join(from, folder), join(dir, folder));
-  for (const name of IDENTITY) journal.rename(join(from, name), join(dir, name));
+  for (const name of movedNames(realpathSync(from), dir)) journal.rename(join(from, name), join(dir, name));
+}
+
+/** LXD 4.0 has backups of instances only, and no folder for them. */
+export function moveOldBackups(journal: TakeoverJournal, source: SourceDatabase, dir: string): void {
+  if (source.has('storage_volumes_backups')) return;
+  const backups = join(dir, 'backups');
+  for (const name of entriesOf(backups)) if (name !== 'instances') journal.rename(join(backups, name), join(backups, 'instances', name));
 }
 
 const entriesOf = (folder: string): string[] => (existsSync(folder) ? readdirSync(folder) : []);
-const isFolder = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
 
 interface LinkedInstance {
   readonly name: string;

@@ -2,11 +2,14 @@ import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflict, messageOf, notFound } from '@incus/base/fault.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import { Connection } from '@incus/db/store/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
+import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/volume-layout.js';
 import type { Paths } from '../config/settings.js';
 import type { StorageDrivers } from '../storage/storage-drivers.js';
+import { refOf } from '../storage/volume-names.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
 
 /** The pools of this server while no daemon runs. */
@@ -21,7 +24,12 @@ async function poolsIn(file: string, paths: Paths, drivers: StorageDrivers, node
   const database = Connection.open(file, { readonly: true });
   try {
     const pools = listStoragePools(viewOf(database, 1), nodeId).map(async ({ name, driver, config }) => {
-      const spec = { name, driver, config, path: join(paths.storagePools, name), member: `${nodeId}` };
+      const volumes = listStorageVolumes(viewOf(database, 1), name)
+        .filter((row) => row.nodeId === nodeId && row.type !== 'image')
+        .map((row) => ({ ...refOf(row), content: row.contentType, config: row.config }));
+      const storedVolume = (ref: VolumeRef): VolumeSpec | undefined =>
+        volumes.find(({ type, diskName }) => type === ref.type && diskName === ref.diskName);
+      const spec = { name, driver, config, path: join(paths.storagePools, name), member: `${nodeId}`, storedVolume };
       return { driver: await drivers.require(driver), spec };
     });
     return await Promise.all(pools);

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { ServerConfigValues } from '@incus/api/server-config.js';
 import { Connection } from '@incus/db/store/connection.js';
@@ -7,7 +8,7 @@ import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
 import { ownerOf } from '@incus/drivers/network/ovn/northbound-rows.js';
 import { networkOfRow } from '@incus/drivers/network/ovn/ovn-names.js';
 import { type OvsdbConnection, type OvsdbRemote, withOvsdb } from '@incus/drivers/ovsdb/ovsdb-connection.js';
-import type { OvsdbRow } from '@incus/drivers/ovsdb/ovsdb-values.js';
+import { type OvsdbRow, setMembers } from '@incus/drivers/ovsdb/ovsdb-values.js';
 import { northboundOf } from '../networks/ovn/ovn-settings.js';
 import { localConfig } from './adopt-database.js';
 import { takeoverFolder } from './journal.js';
@@ -98,12 +99,28 @@ const macOf = (rows: readonly KeptRow[], router: string): string[] =>
     .map(({ columns }) => String(columns['mac']))
     .slice(0, 1);
 
-/** Routers keep the addresses that neighbours know. @param rows Of the source in OVN. */
-export function keepRouterMacs(taken: Connection, { kind }: Pick<SourceServer, 'kind'>, rows: readonly KeptRow[]): void {
-  if (rows.length === 0) return;
-  for (const { id } of taken.all<{ id: number }>('SELECT id FROM networks WHERE type = ?', OVN_TYPE))
+/** Routers and instances keep the addresses that neighbours know. @param rows Of the source in OVN, while its instances ran. */
+export function keepAddresses(taken: Connection, { kind }: Pick<SourceServer, 'kind'>, rows: readonly KeptRow[]): void {
+  const withoutMac =
+    "SELECT id FROM networks WHERE type = ? AND id NOT IN (SELECT network_id FROM networks_config WHERE key = 'bridge.hwaddr')";
+  for (const { id } of taken.all<{ id: number }>(withoutMac, OVN_TYPE))
     for (const mac of macOf(rows, `${kind}-net${id}-lr-lrp-`))
-      taken.run("INSERT OR IGNORE INTO networks_config (network_id, key, value) VALUES (?, 'bridge.hwaddr', ?)", id, mac);
+      taken.run("INSERT INTO networks_config (network_id, key, value) VALUES (?, 'bridge.hwaddr', ?)", id, mac);
+  // Incus notes them in this key itself. LXD has them in OVN only.
+  for (const { columns } of rows.filter(({ table }) => table === 'Logical_Switch_Port')) {
+    const [, uuid, device] = /^lxd-net\d+-instance-([0-9a-f-]{36})-(.+)$/.exec(String(columns['name'])) ?? [];
+    const words = ['addresses', 'dynamic_addresses']
+      .flatMap((column) => setMembers(columns[column]))
+      .join(' ')
+      .split(' ');
+    const addresses = [...new Set(words.filter((word) => isIP(word) !== 0))];
+    if (uuid === undefined || addresses.length === 0) continue;
+    taken.run(
+      `INSERT OR REPLACE INTO instances_config (instance_id, key, value)
+       SELECT instance_id, ?, ? FROM instances_config WHERE key = 'volatile.uuid' AND value = ?`,
+      ...[`volatile.${device}.last_state.ip_addresses`, addresses.join(), uuid],
+    );
+  }
 }
 
 /**

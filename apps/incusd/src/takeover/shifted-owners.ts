@@ -27,15 +27,18 @@ const onZfs = (volume: string): string => `(SELECT 1 FROM storage_pools p WHERE 
 /**
  * What the source's database has to say when it comes back: it then gives the files their owners again by itself. Snapshots of custom
  * volumes are as they were: see {@link shiftBack}.
+ * Only for this member: the others may be back already, and would shift their files twice.
  */
-export const UNSHIFTED_SQL = [
-  "UPDATE instances_config SET value = '[]' WHERE key = 'volatile.last_state.idmap';",
-  `UPDATE instances_snapshots_config SET value = '[]' WHERE key = 'volatile.last_state.idmap' AND NOT EXISTS (
-    SELECT 1 FROM instances_snapshots s JOIN instances i ON i.id = s.instance_id
+export const unshiftedSql = (nodeId: number): string => `
+  UPDATE instances_config SET value = '[]' WHERE key = 'volatile.last_state.idmap'
+    AND instance_id IN (SELECT id FROM instances WHERE node_id = ${nodeId});
+  UPDATE instances_snapshots_config SET value = '[]' WHERE key = 'volatile.last_state.idmap' AND instance_snapshot_id IN (
+    SELECT s.id FROM instances_snapshots s JOIN instances i ON i.id = s.instance_id
     JOIN storage_volumes v ON v.name = i.name AND v.project_id = i.project_id AND v.type = i.type * 3
-    WHERE s.id = instance_snapshot_id AND EXISTS ${onZfs('v')});`,
-  "UPDATE storage_volumes_config SET value = '[]' WHERE key = 'volatile.idmap.last';",
-].join('\n');
+    WHERE i.node_id = ${nodeId} AND NOT EXISTS ${onZfs('v')});
+  UPDATE storage_volumes_config SET value = '[]' WHERE key = 'volatile.idmap.last'
+    AND storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ${nodeId});
+`;
 
 /** A range of ids in the form that LXD and Incus store. */
 interface StoredRange {
@@ -61,7 +64,7 @@ const VOLUMES = `SELECT v.id, s.name AS pool, s.driver, p.name AS project, v.nam
       WHERE i.name = v.name AND i.project_id = v.project_id)
     ELSE (SELECT value FROM storage_volumes_config WHERE storage_volume_id = v.id AND key = 'volatile.idmap.last') END AS idmap
   FROM storage_volumes v JOIN storage_pools s ON s.id = v.storage_pool_id JOIN projects p ON p.id = v.project_id
-  WHERE v.type IN (0, 2) AND v.content_type = 0 AND (v.node_id = ? OR v.node_id IS NULL)`;
+  WHERE v.type IN (0, 2) AND (v.node_id = ? OR v.node_id IS NULL)`;
 
 /** Of a snapshot, by the map of its time. */
 const SNAPSHOTS = {
@@ -101,8 +104,14 @@ function rangesOf(idmap: string | null): string[] {
 }
 
 /** Gives all files the owners that their instances see. Safe to repeat. */
-export const unshift = (trees: readonly ShiftedTree[], sidecar: string, usable: UsablePools): Promise<void> =>
-  atOnce(trees, Math.max(2, availableParallelism()), (tree) => unshiftOne(tree, sidecar, usable));
+export function unshift(trees: readonly ShiftedTree[], sidecar: string, usable: UsablePools): Promise<void> {
+  // These take turns: two clones fail if both create the dataset above them.
+  const isCloned = ({ snapshot }: ShiftedTree): boolean => snapshot !== undefined && usable(snapshot.pool).spec.driver === 'zfs';
+  const queues = [trees.filter(isCloned), ...trees.filter((tree) => !isCloned(tree)).map((tree) => [tree])];
+  return atOnce(queues, Math.max(2, availableParallelism()), async (queue) => {
+    for (const tree of queue) await unshiftOne(tree, sidecar, usable);
+  });
+}
 
 /** Maps root to root: all owners stay. */
 const SAME_OWNERS = 'b:0:0:1';

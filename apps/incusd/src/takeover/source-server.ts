@@ -1,5 +1,5 @@
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
@@ -27,11 +27,15 @@ interface Candidate extends Pick<SourceServer, 'kind' | 'dir'> {
   readonly snap?: string;
 }
 
+interface SqlBatch {
+  readonly Results: readonly { readonly rows: readonly (readonly [string])[] | null }[];
+}
+
 const LXD_UNITS = ['lxd.socket', 'lxd.service'];
 
 /** In the order in which they are looked for. @param own Our state directory, which may be that of a stock Incus. */
 const candidates = (own: string, lxdDir: string | undefined): Candidate[] => [
-  ...(lxdDir === undefined || lxdDir === '' ? [] : [{ kind: 'lxd', dir: lxdDir, units: LXD_UNITS } as const]),
+  ...(lxdDir === undefined || lxdDir === '' ? [] : [{ kind: 'lxd', dir: resolve(lxdDir), units: LXD_UNITS } as const]),
   { kind: 'lxd', dir: '/var/snap/lxd/common/lxd', units: ['snap.lxd.daemon.unix.socket', 'snap.lxd.daemon.service'], snap: 'lxd' },
   { kind: 'lxd', dir: '/var/lib/lxd', units: LXD_UNITS },
   { kind: 'incus', dir: own, units: ['incus.socket', 'incus.service'] },
@@ -43,6 +47,8 @@ const candidates = (own: string, lxdDir: string | undefined): Candidate[] => [
  * @throws Fault `not-found`: there is none; `precondition`: its instances run, and it does not
  */
 export async function findSource(own: string, lxdDir: string | undefined): Promise<SourceServer> {
+  if (lxdDir !== undefined && lxdDir !== '' && !hasForeignDatabase(lxdDir))
+    throw new Fault('not-found', `There is no database of LXD in ${lxdDir}. Correct LXD_DIR, or unset it`);
   const found = candidates(own, lxdDir).find(({ dir }) => hasForeignDatabase(dir));
   if (found === undefined)
     throw new Fault(
@@ -54,9 +60,13 @@ export async function findSource(own: string, lxdDir: string | undefined): Promi
   const daemon = await runningDaemon(join(dir, 'unix.socket'), units, snap);
   if (daemon === undefined) {
     refuseOrphans(name, dir);
+    // Open segments of its log: it writes the file that we read only when it stops cleanly.
+    if (readdirSync(join(dir, 'database/global')).some((file) => file.startsWith('open-')))
+      throw new Fault('precondition', `${name} does not answer, and was not stopped cleanly. Start it, then run the command again`);
     const { global } = await readSource({ dir, daemon });
     const isClustered = global.rows('nodes').some((node) => node['address'] !== '0.0.0.0');
     global.close();
+    if (isClustered) throw new Fault('precondition', `${name} does not run. Start it on all members of the cluster`);
     return { kind, dir, daemon, version: '', label: `${name} (stopped)`, isClustered, member: '' };
   }
   const { environment } = await clientOf(daemon).server();
@@ -93,13 +103,11 @@ export async function readSource({
     invariant(global !== undefined && local !== undefined, 'both were read');
     return { global, local };
   }
-  const read = async (database: string): Promise<SourceDatabase> => {
-    const { envelope } = await clientOf(daemon).raw<{ readonly text?: string; readonly Text?: string }>(
-      'GET',
-      `/internal/sql?database=${database}&schema=0`,
-    );
-    return SourceDatabase.fromDump(envelope.metadata.text ?? envelope.metadata.Text ?? '');
-  };
+  const read = (database: string): Promise<SourceDatabase> =>
+    SourceDatabase.fromQueries(async (query) => {
+      const { envelope } = await clientOf(daemon).raw<SqlBatch>('POST', '/internal/sql', { body: { database, query } });
+      return envelope.metadata.Results.flatMap(({ rows }) => rows ?? []).map(([first]) => first);
+    });
   const [global, local] = await Promise.all([read('global'), read('local')]);
   return { global, local };
 }

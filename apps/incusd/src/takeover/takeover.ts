@@ -1,18 +1,20 @@
-import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { unmountBelow } from '@incus/drivers/host/mount.js';
 import type { Settings } from '../config/settings.js';
 import { createStateTree } from '../config/state-tree.js';
 import { adoptDatabase, localConfig } from './adopt-database.js';
+import { lostLocalKeys } from './changed-keys.js';
 import { adoptPlan, type ClusterPlan, packDatabase, planMembers, unpackDatabase, writeMembers } from './cluster-plan.js';
 import { ClusterRound, forgetRound, type MemberReport } from './cluster-round.js';
 import { contentOf, refuseLoss } from './content.js';
 import { adjustPaths, convert } from './convert.js';
 import {
   areInstalled,
+  autostartDone,
   canStart,
   clientOf,
   type DaemonPlace,
@@ -21,25 +23,35 @@ import {
   runningDaemon,
   startDaemon,
   stopDaemon,
+  stopStartingDaemon,
 } from './daemon-place.js';
 import type { Drivers } from './drivers.js';
+import { fileSystemFindings, renameTarget, unmountInside } from './file-systems.js';
 import { type Finding, obstacle } from './finding.js';
 import { inspect } from './inspect.js';
 import { TakeoverJournal, takeoverFolder } from './journal.js';
-import { linkInstances, moveFiles, putUpSign, setAside } from './move-files.js';
-import { awaitInstances, markRunning, ranBefore, requireNetworksAndPools, startAgain, stopInstances } from './instances-again.js';
+import { isWithin, linkInstances, moveFiles, moveOldBackups, putUpSign, setAside } from './move-files.js';
+import {
+  awaitInstances,
+  markRunning,
+  ranBefore,
+  requireNetworksAndPools,
+  setEphemeral,
+  startAgain,
+  stopInstances,
+} from './instances-again.js';
 import type { KeptRow } from './northbound-copy.js';
 import { openPools, refuseBoundSnapshots, releasePools } from './open-pools.js';
 import {
   giveBackOverlays,
   keepOverlays,
-  keepRouterMacs,
+  keepAddresses,
   overlayNetworks,
   readOverlays,
   requireOvn,
   takeOverlays,
 } from './overlay-networks.js';
-import { lookAtOwners, shiftBack, shiftedTrees, UNSHIFTED_SQL, unshift } from './shifted-owners.js';
+import { lookAtOwners, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
 import { readSource, refuseOrphans, type SourceServer } from './source-server.js';
@@ -76,13 +88,16 @@ export class Takeover {
   /** Changes nothing. */
   async look(source: SourceServer): Promise<{ readonly findings: readonly Finding[]; readonly content: readonly string[] }> {
     const { global, local } = await readSource(source);
-    const file = join(this.settings.paths.dir, `takeover-look-${process.pid}.db`);
-    mkdirSync(this.dir, { recursive: true });
+    // Only root may enter it: the database has secrets.
+    const folder = mkdtempSync(join(tmpdir(), 'incus-takeover-'));
+    const file = join(folder, 'look.db');
     try {
       const changes = convert(file, global, source, this.dir);
       return {
         findings: [
           ...changes,
+          ...lostLocalKeys(local),
+          ...(await fileSystemFindings(source, this.dir)),
           ...socketUsers(source.kind),
           ...(source.kind === 'lxd' ? ownFindings(this.settings.paths.database) : []),
           ...(await overlayFindings(global, local)),
@@ -91,7 +106,7 @@ export class Takeover {
         content: contentOf(global),
       };
     } finally {
-      rmSync(file, { force: true });
+      rmSync(folder, { recursive: true });
       global.close();
       local.close();
     }
@@ -180,8 +195,9 @@ export class Takeover {
     const [cluster, members] = [freshId(), planMembers(global)];
     convert(file, global, source, this.dir, (taken) => {
       for (const { from, to } of reports.values()) adjustPaths(taken, from, to);
+      for (const { nodeId } of members) markRunning(taken, ranBefore(global, nodeId));
       writeMembers(taken, cluster, members);
-      keepRouterMacs(taken, source, overlays);
+      keepAddresses(taken, source, overlays);
     });
     return { cluster, members, database: packDatabase(file) };
   }
@@ -198,6 +214,7 @@ export class Takeover {
       this.tell(line);
     };
     const nodeId = nodeOf(before.global, source);
+    const overlays = plan === undefined ? await readOverlays(source.kind, before.global, before.local) : [];
     if (source.daemon !== undefined) {
       step(`Stopping ${source.label} and its instances`);
       // Those of a cluster have stopped: see agree().
@@ -212,24 +229,25 @@ export class Takeover {
     refuseOrphans(source.label, source.dir);
     const { ownDaemon, ran } = journal.current;
     if (ownDaemon !== undefined) await stopDaemon(ownDaemon);
-    for (const folder of new Set([source.dir, this.dir])) await unmountBelow(folder);
+    for (const folder of new Set([source.dir, this.dir])) await unmountInside(folder);
 
     step('Moving storage pools, images and networks');
     const aside = setAside(journal, this.dir);
     const from = source.kind === 'incus' ? aside : source.dir;
     const global = (plan === undefined ? finalDatabase(from, stoppedAt) : undefined) ?? before.global;
     if (source.kind === 'lxd') putUpSign(journal, from);
-    moveFiles(journal, from, this.dir);
+    moveFiles(journal, from, (await renameTarget(from, this.dir)) ?? this.dir);
+    moveOldBackups(journal, global, this.dir);
     await createStateTree(this.settings.paths);
 
     // Those of a cluster are taken: see agree().
-    const overlays = plan === undefined ? await takeOverlays(this.dir, source.kind, global, before.local) : [];
+    if (plan === undefined) await takeOverlays(this.dir, source.kind, global, before.local);
     step('Writing the database');
     const file = this.takenFile;
     if (plan === undefined) {
       convert(file, global, source, this.dir, (taken) => {
         markRunning(taken, ran);
-        keepRouterMacs(taken, source, overlays);
+        keepAddresses(taken, source, overlays);
       });
       await adoptDatabase(this.settings.paths, file, before.local, this.settings.hostName);
     } else {
@@ -266,14 +284,8 @@ export class Takeover {
    */
   async back({ isForced }: { readonly isForced: boolean }): Promise<void> {
     const journal = this.journal();
-    const { stage, sourceDaemon, ownDaemon, source, sourceDir, content, nodeId } = journal.current;
-    const own = stage === 'starting' || stage === 'taken' ? await runningDaemon(this.settings.paths.socket, OWN_UNITS) : undefined;
-    if (own !== undefined) {
-      if (!isForced) await refuseLoss(own, content);
-      if (!isForced && nodeId !== undefined) await refuseBoundSnapshots(this.takenFile, this.settings.paths, this.drivers.storage, nodeId);
-      this.tell('Stopping Incus and its instances');
-      await stopDaemon(own);
-    }
+    const { stage, sourceDaemon, ownDaemon, source, sourceDir, nodeId = ALONE_ID } = journal.current;
+    if (stage === 'starting' || stage === 'taken') await this.stopOwnDaemon(journal, isForced);
     // It was told to stop, and may be on its way: one that answers now could be gone in a moment.
     const isStopping = stage === 'moving' && journal.current.steps.length === 0 && sourceDaemon !== undefined;
     if (isStopping && (await runningDaemon(sourceDaemon.socket, [])) !== undefined) await stopDaemon(sourceDaemon);
@@ -286,7 +298,12 @@ export class Takeover {
     if (journal.current.steps.length > 0) await this.leavePools(journal);
     journal.undo();
     const { shifted, ran, isClustered } = journal.current;
-    if (shifted.length > 0) writeFileSync(join(sourceDir, 'database/patch.global.sql'), `${UNSHIFTED_SQL}\n`, { mode: 0o600 });
+    if (shifted.length > 0) writeFileSync(join(sourceDir, 'database/patch.global.sql'), unshiftedSql(nodeId), { mode: 0o600, flush: true });
+    // Only once: the source shifts the files when it starts, and would shift them twice.
+    journal.change({ shifted: [] });
+    const kept = journal.keepNewPools();
+    if (kept !== undefined) this.tell(`Storage pools that were made since the takeover are in ${kept}`);
+    const failures: string[] = [];
     const canRun = sourceDaemon !== undefined && (await canStart(sourceDaemon));
     if (canRun) {
       if ((await runningDaemon(sourceDaemon.socket, [])) === undefined) {
@@ -294,7 +311,8 @@ export class Takeover {
         await startDaemon(sourceDaemon, join(takeoverFolder(this.dir), 'source.out'));
       }
       if (isClustered) await forgetRound(clientOf(sourceDaemon));
-      await startAgain(clientOf(sourceDaemon), ran);
+      await autostartDone(sourceDaemon);
+      failures.push(...(await startAgain(clientOf(sourceDaemon), ran)));
     }
     journal.end();
     if (ownDaemon !== undefined && (await runningDaemon(ownDaemon.socket, [])) === undefined) await startDaemon(ownDaemon, '/dev/null');
@@ -302,21 +320,51 @@ export class Takeover {
     else if (sourceDaemon.snap !== '' || sourceDaemon.units.length === 0 || (await areInstalled(sourceDaemon.units)))
       this.tell(`${source} runs again`);
     else this.tell(`${source} runs again. Its package gave way to ours: install it again before the next reboot`);
+    if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
   }
 
-  /** Gives up the way back. @returns Where what is left of the source is; undefined: nothing is. */
-  async commit(): Promise<string | undefined> {
+  private async stopOwnDaemon(journal: TakeoverJournal, isForced: boolean): Promise<void> {
+    const { paths } = this.settings;
+    const { stage, content, ran, nodeId = ALONE_ID } = journal.current;
+    const own = await runningDaemon(paths.socket, OWN_UNITS);
+    if (!isForced && (own !== undefined || stage === 'taken')) {
+      await refuseLoss(own, paths.database, content);
+      await refuseBoundSnapshots(this.takenFile, paths, this.drivers.storage, nodeId);
+    }
+    // Fails on a full disk, while the instances still run.
+    journal.change({});
+    this.tell('Stopping Incus and its instances');
+    if (own === undefined) await stopStartingDaemon([paths.localDatabase, join(takeoverFolder(this.dir), 'daemon.out')]);
+    else {
+      for (const instance of ran)
+        await setEphemeral(clientOf(own), instance, false).catch((error: unknown) => {
+          const fault = faultFrom(`Could not keep the ephemeral instance "${instance.name}"`, error);
+          if (!isForced) throw fault;
+          this.tell(fault.message);
+        });
+      await stopDaemon(own);
+    }
+    refuseOrphans('Incus', this.dir);
+  }
+
+  /** Gives up the way back. */
+  async commit(): Promise<void> {
     const journal = this.journal();
     const { stage, sourceDir, sourceDaemon } = journal.current;
     if (stage !== 'taken') throw new Fault('precondition', 'The takeover is not complete. Run "lxd-to-incus --back" first');
     journal.end();
     await removeKeptProgram(sourceDaemon);
-    return sourceDir === this.dir ? undefined : sourceDir;
+    this.tell('The takeover is final');
+    if (sourceDir === this.dir || !existsSync(sourceDir)) return;
+    const target = realpathSync((await renameTarget(sourceDir, this.dir)) ?? this.dir);
+    if ([realpathSync(sourceDir), '/var/snap/lxd'].some((folder) => isWithin(target, folder)))
+      this.tell(`The data of Incus is in ${target}. Mount that file system elsewhere before you remove LXD, which would delete it`);
+    else this.tell(`The package of the source, and what is left in ${sourceDir}, can be removed`);
   }
 
   private journal(): TakeoverJournal {
     const found = TakeoverJournal.find(this.dir);
-    if (found === undefined) throw new Fault('not-found', 'There is no takeover to go back from');
+    if (found === undefined) throw new Fault('not-found', 'There is no takeover to go back from, or to commit');
     return found;
   }
 
@@ -340,7 +388,7 @@ export class Takeover {
   private async leavePools(journal: TakeoverJournal): Promise<void> {
     const { nodeId } = journal.current;
     if (nodeId !== undefined) await releasePools(this.takenFile, this.settings.paths, this.drivers.storage, nodeId, this.tell);
-    await unmountBelow(this.dir);
+    await unmountInside(this.dir);
   }
 
   private ownPlace(): DaemonPlace {

@@ -22,6 +22,23 @@ export class SourceDatabase {
     return new SourceDatabase(database);
   }
 
+  /**
+   * Reads the database of a daemon that runs. Its own dump would not do: LXD 4.0 does not escape quotes in it, and later versions turn
+   * a backslash before "n" into a line break.
+   * @param select Runs a query there, and returns the first column of each row.
+   */
+  static async fromQueries(select: (query: string) => Promise<readonly string[]>): Promise<SourceDatabase> {
+    const schema = await select("SELECT sql FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'");
+    const empty = SourceDatabase.fromDump(schema.join(';\n'));
+    const inserts = empty.tables().map((table) => {
+      const values = empty.columns(table).map((column) => `quote("${column}")`);
+      return `SELECT 'INSERT INTO "${table}" VALUES (' || ${values.join(" || ',' || ")} || ')' AS line FROM "${table}"`;
+    });
+    empty.close();
+    // One query sees one state.
+    return SourceDatabase.fromDump([...schema, ...(await select(inserts.join(' UNION ALL ')))].join(';\n'));
+  }
+
   /** What the source's daemon left behind when it stopped: SQLite, with a write-ahead log beside it. The files stay as they are. */
   static fromFile(path: string): SourceDatabase {
     if (!existsSync(path)) throw new Fault('not-found', `There is no database ${path}. Start the source once, and stop it again`);
@@ -43,6 +60,11 @@ export class SourceDatabase {
 
   has(table: string): boolean {
     return this.database.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
+  }
+
+  tables(): string[] {
+    const sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name";
+    return this.all<{ name: string }>(sql).map(({ name }) => name);
   }
 
   columns(table: string): string[] {

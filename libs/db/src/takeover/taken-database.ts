@@ -63,10 +63,7 @@ export function foreignTables(source: SourceDatabase): string[] {
   try {
     migrate(taken, migrations, 0);
     const known = new Set(tablesOf(taken));
-    return source
-      .all<{ name: string }>("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name")
-      .map(({ name }) => name)
-      .filter((name) => !known.has(name) && source.all(`SELECT 1 FROM "${name}" LIMIT 1`).length > 0);
+    return source.tables().filter((name) => !known.has(name) && source.all(`SELECT 1 FROM "${name}" LIMIT 1`).length > 0);
   } finally {
     taken.close();
   }
@@ -99,6 +96,9 @@ const needsValue = (name: string, column: Omit<Column, 'name'>): boolean =>
 
 function valueOf(table: string, { name, type, notnull }: Column, row: Readonly<Record<string, SqlValue>>): SqlValue {
   const given = row[name] ?? MISSING[`${table}.${name}`] ?? null;
+  // Go stores JSON as bytes, and early versions stored times as seconds.
+  if (given instanceof Uint8Array) return Buffer.from(given).toString();
+  if (type === 'DATETIME' && typeof given === 'number') return dateOf(new Date(given * 1000).toISOString(), notnull === 1);
   if (type === 'DATETIME' && typeof given === 'string') return dateOf(given, notnull === 1);
   if (given !== null || notnull === 0) return given;
   return type === 'INTEGER' ? 0 : '';

@@ -15,7 +15,7 @@ export class FolderLock {
   /** @throws Fault `precondition`: another process has it. */
   static take(path: string): FolderLock {
     const file = openSync(path, 'a+', 0o600);
-    if (flock(file, LOCK_EX | LOCK_NB) !== 0) {
+    if (!tryLock(file)) {
       closeSync(file);
       const owner = readFileSync(path, 'utf8').trim();
       throw new Fault('precondition', `The cluster log is in use by another process${owner === '' ? '' : ` (${owner})`}`, { path });
@@ -29,6 +29,9 @@ export class FolderLock {
     closeSync(this.file);
   }
 }
+
+/** Locks an open file or folder until it is closed. False: another process has the lock. */
+export const tryLock = (file: number): boolean => flock(file, LOCK_EX | LOCK_NB) === 0;
 
 /** Node has no call for it. Loaded late, so that whoever takes no lock needs no native code. */
 function flock(file: number, operation: number): number {
