@@ -94,8 +94,8 @@ async function zfsPoolKeys(bed: Bed): Promise<void> {
   });
 }
 
-const report = (program: string, fields: string, name: string): string[] =>
-  ask(program, '--noheadings', '--nosuffix', '--units', 'b', '-o', fields, name).split(/\s+/);
+const report = (fields: string, name: string): string[] =>
+  ask('lvs', '--all', '--noheadings', '--nosuffix', '--units', 'b', '-o', fields, name).split(/\s+/);
 
 async function renames(bed: Bed): Promise<void> {
   const other = await Bed.make(bed.kind, bed.place, 'named', { 'lvm.metadata_size': '8MiB', 'lvm.thinpool_metadata_size': '12MiB' });
@@ -104,7 +104,7 @@ async function renames(bed: Bed): Promise<void> {
   await other.write(disk, 'kept');
   await assert.rejects(other.setPool({ 'lvm.vg_name': bed.pool.name }), /already exists/);
   await other.setPool({ 'lvm.vg_name': 'renamed', 'lvm.thinpool_name': 'thin' });
-  const [group = 0, thin] = report('lvs', 'vg_mda_size,lv_metadata_size', 'renamed/thin').map(Number);
+  const [group = 0, thin] = report('vg_mda_size,lv_metadata_size', 'renamed/thin').map(Number);
   assert.deepEqual([Math.floor(group / MIB), thin], [8, 12 * MIB]);
   assert.equal(await other.read(disk), 'kept');
   await other.custom('default_v', { size: '16MiB' });
@@ -116,14 +116,14 @@ async function sharedGroup(bed: Bed): Promise<void> {
     ask('vgcreate', 'shared', ...devices);
     const stripes = { 'volume.lvm.stripes': '2', 'volume.lvm.stripes.size': '128KiB' };
     const other = await Bed.make(bed.kind, bed.place, 'shared', { source: 'shared', size: '64MiB', ...stripes });
-    assert.deepEqual(report('lvs', 'stripes,stripe_size', 'shared/IncusThinPool_tdata'), ['2', '131072']);
+    assert.deepEqual(report('stripes,stripe_size', 'shared/IncusThinPool_tdata'), ['2', '131072']);
     ask('lvcreate', '--name', 'foreign', '--thin', '--virtualsize', '8m', 'shared/IncusThinPool');
     await other.remove();
-    assert.deepEqual(report('lvs', 'lv_name', 'shared/foreign'), ['foreign']);
+    assert.deepEqual(report('lv_name', 'shared/foreign'), ['foreign']);
     const thick = { source: 'shared', size: '', 'lvm.use_thinpool': 'false' };
     const reused = await Bed.make(bed.kind, bed.place, 'reused', { ...thick, 'lvm.vg.force_reuse': 'true' });
     await reused.custom('default_v', { size: '16MiB', 'lvm.stripes': '2' });
-    assert.deepEqual(report('lvs', 'stripes', 'shared/custom_default_v'), ['2']);
+    assert.deepEqual(report('stripes', 'shared/custom_default_v'), ['2']);
     await reused.remove();
     ask('vgremove', '--force', '--yes', 'shared');
   });

@@ -251,6 +251,8 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   protected async snapshot(from: string, path: string): Promise<void> {
     makePlace(path);
+    // Device mapper flushes the other file systems itself.
+    if ((await mountedType(from)) === 'btrfs') await this.sync(from);
     // Snapshots are activated when they are read.
     const skip = path.includes('-snapshots/') ? 'y' : 'n';
     await lvm('lvcreate', '--snapshot', '--setactivationskip', skip, '--name', volumeNameOf(this.pool, path), this.nameOf(from));
