@@ -84,6 +84,10 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return this.files.makeApart(path, volume);
   }
 
+  async clonesAtomically(from: string): Promise<boolean> {
+    return !this.hasDisk(from) && (await this.files.clonesAtomically?.(from)) === true;
+  }
+
   async formatOf(path: string): Promise<VolumeSpec['config']> {
     return this.hasDisk(path) ? {} : ((await this.files.formatOf?.(path)) ?? {});
   }

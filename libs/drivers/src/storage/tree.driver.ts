@@ -39,6 +39,7 @@ import {
   OWN_FOLDERS,
   snapshotPath,
   snapshotsPath,
+  sourcePath,
   STAGING,
   stagingPath,
   volumePath,
@@ -264,10 +265,13 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   }
 
   async createVolumeFromCopy(pool: PoolSpec, volume: VolumeSpec, source: CopySource, signal: AbortSignal): Promise<void> {
-    await this.staged(pool, volume, signal, async ({ trees, limits }, staged) => {
-      await trees.copy(source, staged, signal, volume);
-      await limitTo({ trees, limits }, staged, volume);
-    });
+    const open = await this.open(pool);
+    const copy = async (_open: OpenPool, path: string): Promise<void> => {
+      await open.trees.copy(source, path, signal, volume);
+      await limitTo(open, path, volume);
+    };
+    const isAtomic = source.pool.path === pool.path && (await open.trees.clonesAtomically?.(sourcePath(source))) === true;
+    await this.staged(pool, volume, signal, copy, isAtomic);
   }
 
   prepareVolume(pool: PoolSpec, volume: VolumeRef, ownerUid: number): Promise<void> {
@@ -425,23 +429,24 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     }
   }
 
-  /** Makes a volume under a name that nobody knows and gives it its own when it is complete. */
+  /** Makes a volume under a name that nobody knows and gives it its own when it is complete. @param isAtomic It gets its own at once. */
   private async staged(
     pool: PoolSpec,
     volume: VolumeSpec,
     signal: AbortSignal,
     make: (open: OpenPool, staged: string) => Promise<void>,
+    isAtomic = false,
   ): Promise<void> {
     const open = await this.open(pool);
     const target = freeVolumePath(pool, volume);
-    const staged = stagingPath(pool, 'volume');
+    const staged = isAtomic ? target : stagingPath(pool, 'volume');
     signal.throwIfAborted();
     try {
       await make(open, staged);
       signal.throwIfAborted();
       // Owner and mode of a custom volume may be content, and are what they shall be.
       if (volume.type !== 'custom') closeVolume(staged, volume);
-      await open.trees.move(staged, target, volume);
+      if (!isAtomic) await open.trees.move(staged, target, volume);
     } catch (error) {
       await open.trees.discard(staged);
       throw error;

@@ -69,6 +69,11 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return this.make(path);
   }
 
+  /** Clones of btrfs need a new UUID, and those of XFS may have to be made again to shrink. */
+  async clonesAtomically(from: string): Promise<boolean> {
+    return this.clonesAtOnce && (await mountedType(from)) === 'ext4';
+  }
+
   formatOf(path: string): Promise<VolumeSpec['config']> {
     return formatOfDevice(this.pool, deviceOf(this.pool, path));
   }
