@@ -1,11 +1,11 @@
 /** A full Debian with Secure Boot, systemd and cloud-init. It boots once; the stock client and ours then drive it by the same script. */
 import { execFileSync } from 'node:child_process';
-import { chownSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { chownSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import { type Client, stockClient, TestDaemon } from '../fixtures/daemon.js';
-import { machineFiles } from '../fixtures/machine.js';
+import { machineFiles, spiceHello } from '../fixtures/machine.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 /** For two boots under software emulation: the agent reboots the guest after it has seeded cloud-init. */
@@ -56,6 +56,16 @@ describe.each(CLIENTS)('with the client: %s', (client) => {
     expect(incus('console web --show-log')).toContain(`hello ${client}`);
   });
 
+  test('a viewer reaches the screen', () => {
+    const folder = join(daemon.dir, `viewer-${client}`);
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'hello'), spiceHello());
+    const viewer = `#!/bin/sh\ncd ${folder}; socat -t 20 - "unix:\${1#spice+unix://},shut-none,readbytes=4" <hello >answer\n`;
+    writeFileSync(join(folder, 'remote-viewer'), viewer, { mode: 0o755 });
+    daemon.ok(['console', 'web', '--type=vga'], { client, env: { PATH: `${folder}:${process.env['PATH']}` } });
+    expect(readFileSync(join(folder, 'answer'), 'latin1')).toBe('REDQ');
+  });
+
   test('the agent mounts a new folder, in which root of the guest is a user of the host', async () => {
     const folder = join(daemon.dir, `shared-${client}`);
     mkdirSync(folder);
@@ -76,15 +86,11 @@ describe.each(CLIENTS)('with the client: %s', (client) => {
     incus('storage volume delete default data');
   });
 
-  test.each([
-    ['virtio', 'virtio_net'],
-    ['usb', 'cdc_ether'],
-  ])('an interface comes and goes on %s', async (bus, driver) => {
-    const drivers =
-      'for nic in $(ls /sys/class/net | grep -vx -e lo -e enp5s0); do basename $(readlink /sys/class/net/$nic/device/driver); done';
+  test.each(['virtio', 'usb'])('an interface comes and goes on %s', async (bus) => {
+    const buses =
+      'for nic in $(ls /sys/class/net | grep -vx -e lo -e enp5s0); do basename $(readlink /sys/class/net/$nic/device/subsystem); done';
     incus(`config device add web second nic nictype=p2p io.bus=${bus}`);
-    await sees(drivers, driver);
-    incus('config device remove web second');
+    await sees(buses, bus).finally(() => incus('config device remove web second'));
     await sees('ls /sys/class/net | wc -l', '2');
   });
 

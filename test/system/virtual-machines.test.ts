@@ -30,7 +30,7 @@ import type { ProxySpec } from '@incus/drivers/instance/proxies/proxy.js';
 import { StockAgents } from '@incus/drivers/instance/qemu/agent/stock-agents.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
 import { SftpClient } from '@incus/drivers/instance/sftp-client.js';
-import { machineFiles, machinesAreUsable, SerialLine } from '../fixtures/machine.js';
+import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
 import { until } from '../fixtures/until.js';
 
 const SIDECAR = resolve('.build/native/incus-sidecar');
@@ -273,14 +273,7 @@ const never = new AbortController().signal;
 
   test('its screen speaks SPICE', async () => {
     const screen = await driver.openScreen(spec);
-    // A channel begins with a magic word, the version, the size of what follows, and that: the main channel, no abilities.
-    const hello = Buffer.alloc(34);
-    hello.write('REDQ');
-    hello.writeUInt32LE(2, 4);
-    hello.writeUInt32LE(18, 12);
-    hello.writeUInt8(1, 20);
-    hello.writeUInt32LE(18, 30);
-    screen.write(hello);
+    screen.write(spiceHello());
     const [answer] = (await once(screen, 'data')) as [Buffer];
     expect(answer.toString('latin1', 0, 4)).toBe('REDQ');
     screen.destroy();

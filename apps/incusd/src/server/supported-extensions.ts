@@ -401,7 +401,6 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'clustering_evacuation_live',
   'qemu_raw_conf',
   'security_iommu',
-  'network_io_bus',
   'disk_io_bus_cache_filesystem',
   'instances_state_total',
   'image_restrictions',

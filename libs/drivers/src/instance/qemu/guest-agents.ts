@@ -39,6 +39,8 @@ export interface GuestAgents {
   followMounts(spec: InstanceSpec): Promise<void>;
   /** `security.guestapi` has changed while QEMU runs: programs in the guest lose or get the guest API. @param isReady The agent runs. */
   followGuestApi(spec: InstanceSpec, isReady: boolean): Promise<void>;
+  /** Tells the agent of a guest that was saved or has moved where it finds its host now. */
+  announceHost(spec: InstanceSpec): Promise<void>;
   /** After QEMU has ended, or did not start. Safe to repeat. */
   release(ref: Pick<InstanceSpec, 'id' | 'key'>): Promise<void>;
   /** Ends all connections to one guest, as after a reset: those to the system before would stay silent. */

@@ -3,7 +3,6 @@ import { access, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { isTrueOrEmpty } from '@incus/api/go-text.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import { conflict, Fault } from '@incus/base/fault.js';
@@ -38,9 +37,9 @@ import type {
 import { boundDevice, pciSpecs } from '../host-device.js';
 import type { NbdAccess } from '../nbd.js';
 import { Proxies } from '../proxies/proxies.js';
-import { agentIsOffline } from './agent/agent-connections.js';
+import { AgentLinks } from './agent-links.js';
 import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
-import { AGENT_DEVICE, type AgentDevices, type GuestAgents } from './guest-agents.js';
+import type { AgentDevices, GuestAgents } from './guest-agents.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { changeLimits, setFirstLimits } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
@@ -84,8 +83,6 @@ import { serveFolders } from './shared-folders.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
-const AGENT_LOOK_MS = 100;
-
 /** In the folder of run files, while the instance moves, at both ends. */
 const MOVING = 'moving';
 
@@ -104,12 +101,14 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   private events: DriverEvents | undefined;
   private readonly machines: KnownMachines;
   private readonly proxies: Proxies;
+  private readonly links: AgentLinks;
 
   /** @param agents Undefined: guests are reached by their consoles and networks only. */
   constructor(
     private readonly paths: QemuPaths,
     private readonly agents: GuestAgents | undefined,
   ) {
+    this.links = new AgentLinks(paths, agents);
     // Those of virtual machines are rules: there is no process to wait for.
     this.proxies = new Proxies(paths, () => Promise.resolve());
     this.machines = new KnownMachines(paths, {
@@ -228,8 +227,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     await machine.monitor.run('cont');
     await keepArrivedTpm(spec);
     await rm(join(filesOf(this.paths, spec.key).folder, MOVING), { force: true });
-    machine.replugAgent();
-    void this.plugAgentAgain(machine, spec).catch(leaveForLater);
+    void this.links.restore(machine, spec);
     return { pid: machine.process.pid };
   }
 
@@ -277,7 +275,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await stages.run('pre-start', machine.monitor, argv);
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
-      if (saved !== undefined && agent !== undefined) await this.plugAgent(machine, agent).catch(leaveForLater);
+      if (saved !== undefined && agent !== undefined) await this.links.restore(machine, spec, agent);
       return { pid: process.pid, isEmulated: host.accelerator === 'tcg' };
     } catch (error) {
       await this.machines.abandon(spec);
@@ -376,7 +374,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const machine = await this.machines.require(spec);
     const seen = await hostState(await this.seen(machine, spec, handle));
     // A guest or a QEMU that hangs costs what only the guest knows.
-    const isThere = this.agents !== undefined && (await this.hasAgent(machine, spec).catch(() => false));
+    const isThere = this.agents !== undefined && (await this.links.isUp(machine, spec).catch(() => false));
     const told = isThere ? await this.agents?.state(spec).catch(() => undefined) : undefined;
     return told === undefined ? seen : { ...seen, ...told, network: namedForHost(told.network, spec) };
   }
@@ -399,7 +397,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       undo.add('restore proxies', () => this.proxies.follow(after.key, machine.process, before.proxies));
       await this.proxies.follow(after.key, machine.process, after.proxies);
       if (before.config['security.guestapi'] !== after.config['security.guestapi']) {
-        const isReady = await this.hasAgent(machine, after);
+        const isReady = await this.links.isUp(machine, after);
         undo.add('restore security.guestapi', async () => this.agents?.followGuestApi(before, isReady));
         await this.agents?.followGuestApi(after, isReady);
       }
@@ -446,7 +444,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   }
 
   async notifyGuest(spec: InstanceSpec, event: GuestEvent): Promise<void> {
-    if (this.agents !== undefined && (await this.hasAgent(await this.machines.require(spec), spec))) await this.agents.notify(spec, event);
+    if (this.agents !== undefined && (await this.links.isUp(await this.machines.require(spec), spec)))
+      await this.agents.notify(spec, event);
   }
 
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
@@ -473,7 +472,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   private async figuresOf({ spec, handle }: MeasuredInstance): Promise<InstanceFigures> {
     const machine = await this.machines.require(spec);
-    const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.hasAgent(machine, spec));
+    const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.links.isUp(machine, spec));
     const told = asksAgent ? await this.agents?.figures(spec).catch(() => undefined) : undefined;
     return told ?? hostFigures(machine.monitor, await this.seen(machine, spec, handle));
   }
@@ -485,21 +484,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   /** @throws Fault when it does not run */
   private async agent(spec: InstanceSpec): Promise<GuestAgents> {
-    if (this.agents === undefined) throw agentIsOffline();
-    const machine = await this.machines.require(spec);
-    while (!(await this.hasAgent(machine, spec))) {
-      if (!machine.isAgentReturning) throw await this.agents.whyOffline(spec);
-      await pause(AGENT_LOOK_MS);
-    }
-    return this.agents;
-  }
-
-  private hasAgent(machine: RunningMachine, spec: InstanceSpec): Promise<boolean> {
-    return machine.hasAgent(async () => {
-      // A daemon that died while it saved the machine has left it without.
-      await this.plugAgentAgain(machine, spec);
-      return (await this.agents?.isReady(spec)) ?? false;
-    });
+    return this.links.require(await this.machines.require(spec), spec);
   }
 
   private nicsOf({ key }: Pick<Ref, 'key'>): MachineNics {
@@ -538,7 +523,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       );
     const goOn = async (): Promise<void> => {
       await machine.monitor.run('cont');
-      await this.plugAgentAgain(machine, spec).catch(leaveForLater);
+      await this.links.restore(machine, spec);
     };
     try {
       // The guest has a part in what follows, also one that was frozen.
@@ -552,26 +537,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       throw error;
     }
   }
-
-  /** Does nothing where the guest has it. */
-  private plugAgentAgain(machine: RunningMachine, spec: InstanceSpec): Promise<void> {
-    return machine.plugOnce(async () => {
-      if (this.agents === undefined || (await new LiveMachine(machine.monitor, false).has(AGENT_DEVICE))) return;
-      await this.plugAgent(machine, await this.agents.prepare(spec));
-    });
-  }
-
-  /** What cannot be saved is there anew. */
-  private async plugAgent(machine: RunningMachine, agent: AgentDevices): Promise<void> {
-    if (agent.canBeSaved) return;
-    const { folder } = filesOf(this.paths, machine.key);
-    machine.replugAgent();
-    await new LiveMachine(machine.monitor, false).addAgent(agent, (socket) => connectToSocket(folder, socket, { isForOther: true }));
-  }
 }
-
-/** The guest runs, and whoever needs its agent next has it plugged in, or hears why not. */
-const leaveForLater = (): void => undefined;
 
 const exists = (path: string): Promise<boolean> =>
   access(path).then(

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { allEnded } from '../../../host/all-ended.js';
@@ -14,7 +15,7 @@ import { figuresOf, FiguresSchema, type GuestState, StateSchema } from './agent-
 import { whyNoAgent, writeAgentFolder, writeConnection, writeMounts } from './agent-folder.js';
 import { type AgentIdentity, type CertificateMaker, readIdentity, readOrMakeIdentity } from './agent-identity.js';
 import { takeGuests } from './guest-connections.js';
-import { AGENT_SOCKET, endVsock, startVsock, type VsockPaths } from './vsock.js';
+import { AGENT_SOCKET, endVsock, hasKernelVsock, startVsock, type VsockPaths } from './vsock.js';
 
 export interface AgentPaths extends VsockPaths {
   /** Folder with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
@@ -25,6 +26,9 @@ type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** Time for the agent to say that it is there, in milliseconds. */
 const READY_MS = 5_000;
+
+/** How often an agent is asked, a second apart, until its guest counts as one without. */
+const ANNOUNCE_TRIES = 10;
 
 interface KnownGuest {
   readonly client: AgentClient;
@@ -58,6 +62,17 @@ export class StockAgents implements GuestAgents {
   async followGuestApi(spec: InstanceSpec, isReady: boolean): Promise<void> {
     const connection = await writeConnection(spec);
     if (isReady && connection !== undefined) await this.client(spec).ask(z.unknown(), 'PUT', '/1.0', { body: connection });
+  }
+
+  async announceHost(spec: InstanceSpec): Promise<void> {
+    // The kernel chooses another port at each start; in user space it is always the same.
+    if (!(await hasKernelVsock())) return;
+    for (let tries = 0; tries < ANNOUNCE_TRIES; tries++) {
+      if (await this.isReady(spec)) return this.followGuestApi(spec, true);
+      await pause(1_000, undefined, { ref: false });
+      // The machine has ended, or its guest has rebooted and read the port itself.
+      if (!this.guests.has(spec.key)) return;
+    }
   }
 
   async release({ key }: Ref): Promise<void> {

@@ -23,6 +23,12 @@ const RECORD = 'agent-vsock.pid';
 
 const CHARDEV = { backend: 'socket', id: 'qemu_vsock-chardev', path: QEMU_SOCKET } as const;
 
+export const hasKernelVsock = (): Promise<boolean> =>
+  access('/dev/vhost-vsock', constants.R_OK | constants.W_OK).then(
+    () => true,
+    () => false,
+  );
+
 /**
  * Starts the process that stands between the guest's vsock and the host's unix sockets. It ends with QEMU, not with the daemon.
  * What the guest says to the host arrives at the socket of the guest API after a line with the instance's key.
@@ -37,10 +43,7 @@ export async function startVsock(
   const logs = join(paths.logDir, spec.key);
   for (const path of [folder, logs]) await mkdir(path, { recursive: true, mode: 0o700 });
   await mkdir(paths.guestApiFolder, { recursive: true, mode: 0o711 });
-  const inKernel = await access('/dev/vhost-vsock', constants.R_OK | constants.W_OK).then(
-    () => true,
-    () => false,
-  );
+  const inKernel = await hasKernelVsock();
   const cid = guestCid(spec);
   const place = [inKernel ? 'kernel' : 'device', QEMU_SOCKET, AGENT_SOCKET, paths.guestApiFolder, spec.key, String(cid)];
   // Names of sockets are short, whatever the folder's path.
