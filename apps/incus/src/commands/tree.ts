@@ -34,6 +34,7 @@ export const COMMANDS: readonly LazyCommand[] = [
     short: 'Create instances from images',
     load: async () => (await import('./instance/create.js')).create,
   },
+  { name: 'debug', short: 'Debug commands', hidden: true, load: async () => (await import('./low-level/low-level.js')).debug },
   { name: 'delete', aliases: ['rm'], short: 'Delete instances', load: async () => (await import('./instance/delete.js')).remove },
   { name: 'exec', short: 'Execute commands in instances', load: async () => (await import('./instance/exec.js')).exec },
   { name: 'export', short: 'Export instance backups', load: async () => (await import('./instance/backup.js')).exportInstance },
@@ -50,7 +51,6 @@ export const COMMANDS: readonly LazyCommand[] = [
   { name: 'list', aliases: ['ls'], short: 'List instances', load: async () => (await import('./instance/list.js')).list },
   {
     name: 'low-level',
-    aliases: ['debug'],
     short: 'Low-level commands for instances',
     hidden: true,
     load: async () => (await import('./low-level/low-level.js')).lowLevel,

@@ -32,6 +32,8 @@ const PATCHED: Readonly<Record<string, readonly [path: string, patch: object]>> 
 };
 /** Without an object of their own, or tried where there is a cluster or a client with a certificate. */
 const ELSEWHERE = [
+  // Needs real firmware: `machine-nvram-nbd.test.ts`.
+  '/instances/{instance}/nvram',
   // Only its configuration is merged, as in Incus: `network-acls.test.ts`.
   '/network-acls/{nothing}',
   '',

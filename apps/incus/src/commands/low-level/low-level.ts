@@ -79,9 +79,11 @@ const repair = command({
 
 export const lowLevel = group({
   name: 'low-level',
-  aliases: ['debug'],
   short: 'Low-level commands for instances',
   hidden: true,
   runnable: false,
   commands: [bitmap, dumpMemory, nbd, nvram, repair],
 });
+
+/** Its name in Incus 6.0, with manual pages of its own. */
+export const debug = { ...lowLevel, name: 'debug', short: 'Debug commands', long: 'Debug commands for instances' };
