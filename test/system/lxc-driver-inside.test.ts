@@ -364,18 +364,19 @@ when('inside containers on LXC', () => {
     });
 
     test('a file system without idmapped mounts is named, and serves privileged containers', async () => {
-      const lower = specOf('lower').rootfsPath;
-      const [upper, workdir, merged] = ['upper', 'workdir', 'merged'].map((name) => join(bed.base, 'overlay', name));
-      for (const folder of [upper, workdir, merged]) mkdirSync(folder ?? '', { recursive: true });
-      hostCommand('mount', '-t', 'overlay', '-o', `lowerdir=${lower},upperdir=${upper},workdir=${workdir}`, 'overlay', merged ?? '');
-      const spec = specOf('overlay', { rootfsPath: merged ?? '' });
+      // Not overlayfs, which has them on newer kernels.
+      const rootfsPath = join(bed.base, 'ramfs');
+      mkdirSync(rootfsPath);
+      hostCommand('mount', '-t', 'ramfs', 'ramfs', rootfsPath);
+      const spec = specOf('unmapped', { rootfsPath });
       try {
-        await expect(start(spec)).rejects.toThrow(/the file system \(overlayfs\) has no idmapped mounts\. Use a storage pool/);
+        hostCommand('cp', '-aT', specOf('unmapped').rootfsPath, rootfsPath);
+        await expect(start(spec)).rejects.toThrow(/the file system \(ramfs\) has no idmapped mounts\. Use a storage pool/);
         const privileged = { ...spec, privileged: true, idmap: [] };
         expect((await run(privileged, await start(privileged), 'id -u')).stdout).toBe('0');
         await bed.driver.kill(privileged);
       } finally {
-        hostCommand('umount', merged ?? '');
+        hostCommand('umount', rootfsPath);
       }
     });
 
