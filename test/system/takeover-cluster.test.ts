@@ -89,13 +89,28 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     if (base !== '') rmSync(base, { recursive: true, force: true });
   });
 
+  test('a member that is cancelled ends the wait of the others, and the source is as it was', async () => {
+    const [first, second] = members as [SourceServer, SourceServer];
+    const config = first.ok('config', 'show');
+    const cancel = new AbortController();
+    const driver = first.startTakeover(['--yes']);
+    const member = second.startTakeover(['--yes', '--cluster-member'], cancel.signal);
+    await until(() => driver.said().includes('Missing: three\n'), 60_000, 'two members to wait for the third');
+    cancel.abort();
+    await Promise.all([
+      expect(member.ended).rejects.toThrow('was restored. Reason: interrupted'),
+      expect(driver.ended).rejects.toThrow('was restored. Reason: The takeover was cancelled on a different member'),
+    ]);
+    expect(first.ok('config', 'show')).toBe(config);
+    expect(first.ok('list', '--format', 'csv', '--columns', 's')).toBe('RUNNING\n'.repeat(3));
+  }, 300_000);
+
   test('comes over as one, with names, groups and instances where they were', async () => {
     const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];
-    await Promise.all([
-      third.takeoverMeanwhile('--yes', '--cluster-member'),
-      first.takeoverMeanwhile('--yes'),
-      second.takeoverMeanwhile('--yes', '--cluster-member'),
-    ]);
+    const driver = first.startTakeover(['--yes']);
+    await until(() => driver.said().includes('Missing: '), 60_000, 'the first member to wait for the others');
+    first.ok('profile', 'create', 'late');
+    await Promise.all([driver.ended, ...[third, second].map((member) => member.startTakeover(['--yes', '--cluster-member']).ended)]);
     const lines = (server: SourceServer, ...args: readonly string[]): string[] =>
       server
         .incus(...args)
@@ -112,20 +127,21 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     expect(second.incus('profile', 'get', 'default', 'user.text')).toBe(`${ODD_TEXT}\n`);
     // Every member has the same database, and takes changes.
     third.incus('profile', 'create', 'after');
-    expect(lines(first, 'profile', 'list', '--format', 'csv', '--columns', 'n')).toEqual(['after', 'default']);
+    expect(lines(first, 'profile', 'list', '--format', 'csv', '--columns', 'n')).toEqual(['after', 'default', 'late']);
     third.incus('profile', 'delete', 'after');
     if (ovn !== undefined) await expectConnected((server, ...args) => server.incus(...args));
   }, 300_000);
 
   test('goes back', async () => {
-    await Promise.all(members.map((member) => member.takeoverMeanwhile('--back', '--yes')));
+    await Promise.all(members.map((member) => member.startTakeover(['--back', '--yes']).ended));
     const [first] = members as [SourceServer];
     const states = (): string[] => first.ok('list', '--format', 'csv', '--columns', 'ns').trim().split('\n').toSorted();
     await until(() => states().join() === 'c0,RUNNING,c1,RUNNING,c2,RUNNING', 60_000, 'the instances');
     // No member has reset what another one knows about the owners of its files.
-    for (const name of ['c0', 'c1', 'c2']) {
-      first.ok('restart', '--force', name);
-      expect(first.ok('exec', name, '--', 'stat', '-c', '%u', '/root/file')).toBe('0\n');
+    // Each on its own member: a source that has just started cannot follow the operations of the others yet.
+    for (const [at, member] of members.entries()) {
+      member.ok('restart', '--force', `c${at}`);
+      expect(member.ok('exec', `c${at}`, '--', 'stat', '-c', '%u', '/root/file')).toBe('0\n');
     }
     if (ovn === undefined) return;
     expect(ovn.names().filter(isNamed).toSorted()).toEqual(overlay);

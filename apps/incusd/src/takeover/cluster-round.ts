@@ -1,26 +1,19 @@
-import type { Server } from '@incus/api/server.js';
-import { Fault } from '@incus/base/fault.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ClusterPlan } from './cluster-plan.js';
 import { until } from './daemon-place.js';
 import type { KeptRow } from './northbound-copy.js';
+import type { SourceSql } from './source-server.js';
 
-/** What members tell each other through the configuration of the cluster that they leave: it reaches all of them. */
-const PREFIX = 'user.takeover.';
-const PLAN_KEY = `${PREFIX}plan`;
-const memberKey = (name: string): string => `${PREFIX}member.${name}`;
+/**
+ * Members exchange their reports and the plan through this table in the database of the source's cluster. Its configuration would not
+ * do: each daemon serves a cached copy that misses concurrent changes, and a change that fails resets all other keys.
+ */
+export const ROUND_TABLE = 'takeover_round';
+const PLAN_KEY = 'plan';
+const memberKey = (name: string): string => `member ${name}`;
 
-const configOf = async (client: IncusClient): Promise<Readonly<Record<string, string>>> =>
-  (await client.raw<Server>('GET', '/1.0')).envelope.metadata.config ?? {};
-
-/** Another takeover begins anew. */
-export async function forgetRound(client: IncusClient): Promise<void> {
-  const keys = Object.keys(await configOf(client)).filter((key) => key.startsWith(PREFIX));
-  if (keys.length > 0) await client.raw('PATCH', '/1.0', { body: { config: Object.fromEntries(keys.map((key) => [key, ''])) } });
-}
-
-/** In this order. `stopped`: its instances; the others may need the cluster's database to stop theirs. */
-const STAGES = ['ready', 'stopped'] as const;
+/** In this order. `stopped`: its instances. `leaving`: it has read all that it needs, so the source may lose its quorum. */
+const STAGES = ['ready', 'stopped', 'leaving'] as const;
 type MemberStage = (typeof STAGES)[number];
 
 export interface MemberReport {
@@ -34,37 +27,84 @@ export interface MemberReport {
 
 /** An operator has to go from machine to machine. */
 const WAIT_MS = 3_600_000;
+/** How long the source's database may be locked, or without a leader. */
+const RETRY_MS = 120_000;
+/** A source that does not answer a query in this time has lost its quorum. */
+const QUORUM_MS = 10_000;
+
+/** The source takes no parameters, and splits statements at every semicolon. */
+const encode = (text: string): string => `'${Buffer.from(text).toString('base64')}'`;
+const decode = (text: string): unknown => JSON.parse(Buffer.from(text, 'base64').toString());
+
+const REPORTS = `SELECT value FROM ${ROUND_TABLE} WHERE key != ${encode(PLAN_KEY)}`;
+
+const isRoundOver = (error: unknown): boolean => messageOf(error).includes(`no such table: ${ROUND_TABLE}`);
+const roundOver = (): Fault => new Fault('unavailable', 'The takeover was cancelled on a different member');
+
+/** @param statement Safe to repeat. */
+async function retried(sql: SourceSql, statement: string, interrupted?: AbortSignal): Promise<readonly string[]> {
+  let rows: readonly string[] = [];
+  let reason = '';
+  const succeeds = async (): Promise<boolean> => {
+    refuseInterrupted(interrupted);
+    try {
+      rows = await sql(statement, interrupted);
+      return true;
+    } catch (error) {
+      if (isRoundOver(error)) throw roundOver();
+      reason = messageOf(error);
+      return false;
+    }
+  };
+  await until(succeeds, RETRY_MS, () => `The database of the source's cluster does not answer: ${reason}`);
+  return rows;
+}
+
+function refuseInterrupted(interrupted: AbortSignal | undefined): void {
+  if (interrupted?.aborted === true) throw new Fault('unavailable', 'interrupted');
+}
+
+/** Members that still wait in this round fail, and the next takeover starts a new one. */
+export async function forgetRound(sql: SourceSql): Promise<void> {
+  await retried(sql, `DROP TABLE IF EXISTS ${ROUND_TABLE}`);
+}
 
 /** One takeover of a whole cluster, as one member takes part in it. */
 export class ClusterRound {
   constructor(
-    private readonly client: () => IncusClient,
+    private readonly sql: SourceSql,
     private readonly self: string,
     private readonly names: readonly string[],
     private readonly interrupted: AbortSignal,
   ) {}
 
+  async join(place: Omit<MemberReport, 'stage'>): Promise<void> {
+    await this.run(`CREATE TABLE IF NOT EXISTS ${ROUND_TABLE} (key TEXT PRIMARY KEY, value TEXT NOT NULL)`);
+    await this.report({ ...place, stage: 'ready' });
+  }
+
   async report(report: MemberReport): Promise<void> {
-    await this.client().raw('PATCH', '/1.0', { body: { config: { [memberKey(this.self)]: JSON.stringify(report) } } });
+    await this.write(memberKey(this.self), [this.self, report]);
   }
 
+  /** @throws Fault `conflict`: a different member has published a plan */
   async publish(plan: ClusterPlan): Promise<void> {
-    await this.client().raw('PATCH', '/1.0', { body: { config: { [PLAN_KEY]: JSON.stringify(plan) } } });
+    await this.write(PLAN_KEY, plan, 'IGNORE');
+    if ((await this.plan()).cluster !== plan.cluster)
+      throw new Fault('conflict', 'Two members made a plan. Run "lxd-to-incus" on one member, and with --cluster-member on all others');
   }
 
-  /** @param tell Told who is missing, whenever that changes. @param but Members that may be behind. */
+  /** @param tell Called with the missing members, whenever they change. @param but Members that may be behind. */
   async everybodyIs(
     stage: MemberStage,
     tell: (missing: readonly string[]) => void,
     but: readonly string[] = [],
   ): Promise<ReadonlyMap<string, MemberReport>> {
-    let reports = new Map<string, MemberReport>();
+    let reports: ReadonlyMap<string, MemberReport> = new Map();
     let told = '';
     await this.wait(async () => {
-      const config = await configOf(this.client());
-      reports = new Map(this.names.flatMap((name) => (config[memberKey(name)] ? [[name, JSON.parse(config[memberKey(name)] ?? '')]] : [])));
-      const isThere = (name: string): boolean => STAGES.indexOf(reports.get(name)?.stage ?? ('' as MemberStage)) >= STAGES.indexOf(stage);
-      const missing = this.names.filter((name) => !isThere(name) && !but.includes(name));
+      reports = this.reportsIn(await this.run(REPORTS));
+      const missing = this.behind(stage, reports).filter((name) => !but.includes(name));
       if (missing.length > 0 && missing.join() !== told) tell(missing);
       told = missing.join();
       return missing.length === 0;
@@ -73,14 +113,58 @@ export class ClusterRound {
   }
 
   async plan(): Promise<ClusterPlan> {
-    let text = '';
-    await this.wait(async () => (text = (await configOf(this.client()))[PLAN_KEY] ?? '') !== '');
-    return JSON.parse(text) as ClusterPlan;
+    let text: string | undefined;
+    await this.wait(async () => {
+      this.reportsIn(await this.run(REPORTS));
+      [text] = await this.run(`SELECT value FROM ${ROUND_TABLE} WHERE key = ${encode(PLAN_KEY)}`);
+      return text !== undefined;
+    });
+    return decode(text ?? '') as ClusterPlan;
+  }
+
+  /** Resolves when no member needs the source's database any more. @param last The latest report of this member. */
+  async leave(last: Omit<MemberReport, 'stage'>): Promise<void> {
+    await this.report({ ...last, stage: 'leaving' });
+    let answeredMs = performance.now();
+    await this.wait(async () => {
+      let rows: readonly string[];
+      try {
+        rows = await this.sql(REPORTS, AbortSignal.timeout(QUORUM_MS));
+      } catch (error) {
+        if (isRoundOver(error)) throw roundOver();
+        // The others stop the source only after they have seen that all members are leaving.
+        return performance.now() - answeredMs >= QUORUM_MS;
+      }
+      answeredMs = performance.now();
+      return this.behind('leaving', this.reportsIn(rows)).length === 0;
+    });
+  }
+
+  /** @throws Fault `unavailable`: the report of this member is gone, so the table is that of a later round */
+  private reportsIn(rows: readonly string[]): ReadonlyMap<string, MemberReport> {
+    const reports = new Map(rows.map((row) => decode(row) as [string, MemberReport]));
+    if (!reports.has(this.self)) throw roundOver();
+    return reports;
+  }
+
+  private behind(stage: MemberStage, reports: ReadonlyMap<string, MemberReport>): string[] {
+    return this.names.filter((name) => {
+      const reached = reports.get(name)?.stage;
+      return reached === undefined || STAGES.indexOf(reached) < STAGES.indexOf(stage);
+    });
+  }
+
+  private async write(key: string, value: unknown, onConflict: 'REPLACE' | 'IGNORE' = 'REPLACE'): Promise<void> {
+    await this.run(`INSERT OR ${onConflict} INTO ${ROUND_TABLE} (key, value) VALUES (${encode(key)}, ${encode(JSON.stringify(value))})`);
+  }
+
+  private run(statement: string): Promise<readonly string[]> {
+    return retried(this.sql, statement, this.interrupted);
   }
 
   private async wait(isSo: () => Promise<boolean>): Promise<void> {
     const check = (): Promise<boolean> => {
-      if (this.interrupted.aborted) throw new Fault('unavailable', 'interrupted');
+      refuseInterrupted(this.interrupted);
       return isSo();
     };
     await until(check, WAIT_MS, 'The other members did not take part');

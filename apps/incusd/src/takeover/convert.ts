@@ -5,6 +5,7 @@ import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { otherIdentities } from '@incus/db/takeover/source-certificates.js';
 import { foreignTables, writeTakenDatabase } from '@incus/db/takeover/taken-database.js';
 import { adjustKeys } from './changed-keys.js';
+import { ROUND_TABLE } from './cluster-round.js';
 import { change, type Finding, obstacle } from './finding.js';
 import { upgradeRows } from './older-versions.js';
 import type { SourceServer } from './source-server.js';
@@ -53,7 +54,7 @@ export function convert(
 }
 
 function withoutPlace(source: SourceDatabase): Finding[] {
-  const tables = foreignTables(source).filter((table) => !FORGOTTEN.test(table));
+  const tables = foreignTables(source).filter((table) => !FORGOTTEN.test(table) && table !== ROUND_TABLE);
   // Of several tables about one thing the shortest name is that of the thing.
   const things = tables.filter((table) => !tables.some((other) => other !== table && table.startsWith(`${other}_`)));
   const people = otherIdentities(source);

@@ -103,11 +103,19 @@ export async function readSource({
     invariant(global !== undefined && local !== undefined, 'both were read');
     return { global, local };
   }
-  const read = (database: string): Promise<SourceDatabase> =>
-    SourceDatabase.fromQueries(async (query) => {
-      const { envelope } = await clientOf(daemon).raw<SqlBatch>('POST', '/internal/sql', { body: { database, query } });
-      return envelope.metadata.Results.flatMap(({ rows }) => rows ?? []).map(([first]) => first);
-    });
-  const [global, local] = await Promise.all([read('global'), read('local')]);
+  const [global, local] = await Promise.all([
+    SourceDatabase.fromQueries(sqlOf(daemon, 'global')),
+    SourceDatabase.fromQueries(sqlOf(daemon, 'local')),
+  ]);
   return { global, local };
+}
+
+/** Runs one statement in a database of the source, and returns the first column of each row. */
+export type SourceSql = (query: string, signal?: AbortSignal) => Promise<readonly string[]>;
+
+export function sqlOf(daemon: DaemonPlace, database: 'global' | 'local'): SourceSql {
+  return async (query, signal) => {
+    const { envelope } = await clientOf(daemon).raw<SqlBatch>('POST', '/internal/sql', { body: { database, query }, signal });
+    return envelope.metadata.Results.flatMap(({ rows }) => rows ?? []).map(([first]) => first);
+  };
 }

@@ -54,7 +54,7 @@ import {
 import { lookAtOwners, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
-import { readSource, refuseOrphans, type SourceServer } from './source-server.js';
+import { readSource, refuseOrphans, type SourceServer, sqlOf } from './source-server.js';
 
 /** The only server of a database that is in no cluster. */
 const ALONE_ID = 1;
@@ -64,6 +64,18 @@ type Tell = (line: string) => void;
 interface SourceDatabases {
   readonly global: SourceDatabase;
   readonly local: SourceDatabase;
+}
+
+function close({ global, local }: SourceDatabases): void {
+  global.close();
+  local.close();
+}
+
+/** A cluster on all of whose members the command runs. */
+interface Gathered {
+  readonly daemon: DaemonPlace;
+  readonly round: ClusterRound;
+  readonly reports: ReadonlyMap<string, MemberReport>;
 }
 
 /** One takeover on this machine: look, switch, and back as long as it is not committed. */
@@ -107,14 +119,15 @@ export class Takeover {
       };
     } finally {
       rmSync(folder, { recursive: true });
-      global.close();
-      local.close();
+      close({ global, local });
     }
   }
 
   /** Any failure restores the source. @param isDriver In a cluster: this member makes the plan for all of them. */
   async switch(source: SourceServer, isDriver: boolean, interrupted: AbortSignal): Promise<void> {
-    const { global, local } = await readSource(source);
+    let databases = await readSource(source);
+    const nodeId = nodeOf(databases.global, source);
+    const inventory = () => ({ ran: ranBefore(databases.global, nodeId), content: contentOf(databases.global) });
     const ownDaemon = source.kind === 'lxd' ? await runningDaemon(this.settings.paths.socket, OWN_UNITS) : undefined;
     const journal = TakeoverJournal.begin(this.dir, {
       source: source.label,
@@ -122,15 +135,22 @@ export class Takeover {
       sourceDir: source.dir,
       sourceDaemon: source.daemon,
       ownDaemon,
-      ran: ranBefore(global, nodeOf(global, source)),
       isClustered: source.isClustered,
-      content: contentOf(global),
+      ...inventory(),
     });
     try {
-      const trees = shiftedTrees(global, nodeOf(global, source), join(source.dir, 'storage-pools'));
-      await lookAtOwners(trees, this.settings.paths.sidecar);
-      const plan = source.isClustered ? await this.agree(source, { global, local }, journal, isDriver, interrupted) : undefined;
-      await this.carryOut(source, journal, { global, local }, plan, interrupted);
+      await lookAtOwners(shiftedTrees(databases.global, nodeId, join(source.dir, 'storage-pools')), this.settings.paths.sidecar);
+      let plan: ClusterPlan | undefined;
+      if (source.isClustered) {
+        const gathered = await this.gather(source, databases.global, interrupted);
+        // The source has served its users while the operator went from member to member.
+        const outdated = databases;
+        databases = await readSource(source);
+        close(outdated);
+        journal.change(inventory());
+        plan = await this.agree(source, databases, gathered, journal, isDriver);
+      }
+      await this.carryOut(source, journal, databases, plan, interrupted);
     } catch (error) {
       this.tell(`The takeover failed: ${messageOf(error)}`);
       await this.back({ isForced: true });
@@ -141,32 +161,34 @@ export class Takeover {
         { cause: error },
       );
     } finally {
-      global.close();
-      local.close();
+      close(databases);
     }
   }
 
-  /** All members prepare, get the same database, and stop their instances while the source's cluster still works. */
-  private async agree(
-    source: SourceServer,
-    databases: SourceDatabases,
-    journal: TakeoverJournal,
-    isDriver: boolean,
-    interrupted: AbortSignal,
-  ): Promise<ClusterPlan> {
-    const { global, local } = databases;
+  /** Resolves when the command runs on all members. */
+  private async gather(source: SourceServer, global: SourceDatabase, interrupted: AbortSignal): Promise<Gathered> {
     const { daemon } = source;
     if (daemon === undefined) throw new Fault('precondition', 'All members of the cluster have to run');
     const names = global.all<{ name: string }>('SELECT name FROM nodes ORDER BY id').map(({ name }) => name);
-    const round = new ClusterRound(() => clientOf(daemon), source.member, names, interrupted);
+    const round = new ClusterRound(sqlOf(daemon, 'global'), source.member, names, interrupted);
+    await round.join({ from: source.dir, to: this.dir });
+    const reports = await round.everybodyIs('ready', (missing) =>
+      this.tell(`Run "lxd-to-incus" on one member, and "lxd-to-incus --cluster-member" on all others. Missing: ${missing.join(', ')}`),
+    );
+    return { daemon, round, reports };
+  }
+
+  /** All members get the same database, and stop their instances while the source's cluster still works. */
+  private async agree(
+    source: SourceServer,
+    { global, local }: SourceDatabases,
+    { daemon, round, reports: ready }: Gathered,
+    journal: TakeoverJournal,
+    isDriver: boolean,
+  ): Promise<ClusterPlan> {
     const place = { from: source.dir, to: this.dir };
-    await round.report({ ...place, stage: 'ready' });
-    if (isDriver) {
-      const reports = await round.everybodyIs('ready', (missing) =>
-        this.tell(`Run "lxd-to-incus --cluster-member" on the other members too. Missing: ${missing.join(', ')}`),
-      );
-      await round.publish(this.makePlan(source, global, reports, await readOverlays(source.kind, global, local)));
-    } else this.tell('Waiting for the member on which "lxd-to-incus" runs');
+    if (isDriver) await round.publish(this.makePlan(source, global, ready, await readOverlays(source.kind, global, local)));
+    else this.tell('Waiting for the member on which "lxd-to-incus" runs without --cluster-member');
     const plan = await round.plan();
     this.tell('Stopping the instances of this member');
     await stopInstances(clientOf(daemon), journal.current.ran);
@@ -176,12 +198,14 @@ export class Takeover {
       await round.everybodyIs('stopped', wait, [source.member]);
       const overlays = await takeOverlays(this.dir, source.kind, global, local);
       await round.report({ ...place, stage: 'stopped', overlays });
+      await round.leave({ ...place, overlays });
       return plan;
     }
     await round.report({ ...place, stage: 'stopped' });
     const reports = await round.everybodyIs('stopped', wait);
     const overlays = [...reports.values()].flatMap((report) => report.overlays ?? []);
     if (overlays.length > 0) keepOverlays(this.dir, source.kind, global, local, overlays);
+    await round.leave(place);
     return plan;
   }
 
@@ -310,7 +334,7 @@ export class Takeover {
         if (isClustered) this.tell('Waiting until a majority of the members is restored. Run "lxd-to-incus --back" on the others, too');
         await startDaemon(sourceDaemon, join(takeoverFolder(this.dir), 'source.out'));
       }
-      if (isClustered) await forgetRound(clientOf(sourceDaemon));
+      if (isClustered) await forgetRound(sqlOf(sourceDaemon, 'global'));
       await autostartDone(sourceDaemon);
       failures.push(...(await startAgain(clientOf(sourceDaemon), ran)));
     }
