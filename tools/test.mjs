@@ -60,7 +60,7 @@ const STAGES = [
   { name: 'conformance', fast: false, jobs: () => files('test/conformance') },
   // Few and long: after the others, most lanes would have nothing left to do.
   { name: 'installed', fast: false, needsRoot: true, jobs: () => files('test/installed'), needs: () => machines },
-  { name: 'system', fast: false, needsRoot: true, jobs: () => files('test/system'), needs: () => debianImage },
+  { name: 'system', fast: false, needsRoot: true, jobs: () => files('test/system'), needs: () => images },
   // Too slow for every change: `npm run test:release`.
   { name: 'release', onRequest: true, needsRoot: true, jobs: () => files('test/release'), needs: () => debianMachine },
 ];
@@ -70,9 +70,9 @@ let stock = undefined;
 let client70 = undefined;
 stock = await prepare();
 const isAsked = ({ name, fast: isFast, onRequest }) => (only === undefined ? !onRequest && (!fast || isFast) : only.includes(name));
-const debianImage = STAGES.some((stage) => stage.needsRoot && isAsked(stage)) ? makeDebianImage() : undefined;
+const images = STAGES.some((stage) => stage.needsRoot && isAsked(stage)) ? makeImages() : undefined;
 const machines = STAGES.some((stage) => stage.name === 'installed' && isAsked(stage)) ? makeMachines() : undefined;
-const debianMachine = only?.includes('release') ? debianImage.then(() => make('test/fixtures/images/debian-machine.mjs')) : undefined;
+const debianMachine = only?.includes('release') ? images.then(() => make('test/fixtures/images/debian-machine.mjs')) : undefined;
 const jobs = [];
 for (const stage of STAGES) {
   if (!isAsked(stage)) continue;
@@ -125,15 +125,16 @@ async function installModules() {
 
 /**
  * Takes a minute or two beside the first stages. Tests in a network of their own could not get at the mirror; where it
- * fails, those that need the image say so.
+ * fails, those that need an image say so.
  */
-async function makeDebianImage() {
+async function makeImages() {
   await make('test/fixtures/images/debian.mjs', '--compression', 'gz');
+  if (process.arch === 'x64') await make('tools/virtual-machine-image.mjs');
 }
 
 /** What the tests of the installed product boot, and the packages they upgrade from. */
 async function makeMachines() {
-  await debianImage;
+  await images;
   for (const release of releases) await make('test/installed/base.mjs', release);
   await make('test/installed/released.mjs');
 }
