@@ -7,7 +7,7 @@ import { effectiveProject } from '@incus/db/repositories/projects.repository.js'
 import { customVolumeUsers, getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { extraDisks } from './instance-spec.js';
+import { extraDisks, isDiskRequired } from './instance-spec.js';
 
 /** The instance that disks are for. */
 type DiskOwner = Pick<InstanceRecord, 'project' | 'name' | 'type'>;
@@ -62,7 +62,6 @@ function requireSource(view: View, owner: DiskOwner, name: string, device: Reado
     if (volume.contentType !== 'filesystem') requireAttachable(view, owner, volume, device);
     else if (!device['path']) throw invalid('Custom filesystem volumes require a path to be defined');
   }
-  const isRequired = device['required'] === undefined || device['required'] === '' || isTrue(device['required']);
-  if (pool === '' && isRequired && source.startsWith('/') && lstatSync(source, { throwIfNoEntry: false }) === undefined)
+  if (pool === '' && isDiskRequired(device) && source.startsWith('/') && lstatSync(source, { throwIfNoEntry: false }) === undefined)
     throw invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`);
 }

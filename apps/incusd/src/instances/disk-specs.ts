@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { diskLimits } from '@incus/api/disk-limits.js';
-import { isTrue, isTrueOrEmpty, quote } from '@incus/api/go-text.js';
+import { isTrue, quote } from '@incus/api/go-text.js';
 import { parseRawIdmap } from '@incus/api/raw-idmap.js';
 import type { DiskSpec } from '@incus/drivers/instance/disk.js';
 import type { MountSpec } from '@incus/drivers/instance/driver.js';
@@ -13,7 +13,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { HostSources } from './host-sources.js';
 import { mergeRawIdmap } from './id-map-merge.js';
-import { type DeviceEntry, extraDisks, rootDisk } from './instance-spec.js';
+import { type DeviceEntry, extraDisks, isDiskRequired, rootDisk } from './instance-spec.js';
 
 /** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
 export interface MachineDisks {
@@ -85,7 +85,7 @@ export class DiskSpecs {
     if (!source.startsWith('/')) throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device ${quote(name)})`);
     const found = await stat(source).catch(() => undefined);
     if (found === undefined) {
-      if (!isTrueOrEmpty(device['required'])) return undefined;
+      if (!isDiskRequired(device)) return undefined;
       throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`);
     }
     const confined = this.host.confined(instance, name, device);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
 import { architectureOf } from '@incus/api/architecture.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
 import type { DiskSpec } from '@incus/drivers/instance/disk.js';
@@ -165,3 +165,6 @@ export function idmapOf(json: string): IdRange[] {
     count: Maprange,
   }));
 }
+
+/** Whether an instance needs the source of this disk to start. `optional` is the older option. */
+export const isDiskRequired = (device: DeviceEntry[1]): boolean => isTrueOrEmpty(device['required']) && !isTrue(device['optional']);

@@ -13,7 +13,7 @@ import { DiskSpecs, limitsOf } from './disk-specs.js';
 import { machineHardware } from './host-hardware.js';
 import { HostSources } from './host-sources.js';
 import { IdMaps } from './id-maps.js';
-import { buildSpec, extraDisks, hasGuestApi, instanceKey, nicNames, rootDisk } from './instance-spec.js';
+import { buildSpec, extraDisks, hasGuestApi, instanceKey, isDiskRequired, nicNames, rootDisk } from './instance-spec.js';
 import { attachedInterfaces } from './attached-nics.js';
 import { NicSpecs } from './nic-specs.js';
 import { proxySpecs } from './proxy-specs.js';
@@ -142,7 +142,7 @@ export class SpecBuilder {
     const { path, isUnmapped = false, ...source } = await this.sourceOf(instance, name, device);
     const found = await stat(path).catch(() => undefined);
     if (found === undefined) {
-      if (device['required'] !== undefined && !isTrue(device['required'])) return undefined;
+      if (!isDiskRequired(device)) return undefined;
       throw new Fault('invalid', `Failed to start device "${name}": Missing source path "${device['source'] ?? ''}" for disk "${name}"`);
     }
     const pool = device['pool'] ?? '';
