@@ -40,6 +40,13 @@ const BOOT_MS = 60_000;
 jest.setTimeout(400_000);
 
 const never = new AbortController().signal;
+const nothing = (): Promise<void> => Promise.resolve();
+
+const PROXY: ProxySpec = {
+  ...{ kind: 'nat', device: 'web', protocol: 'tcp', family: 4, listenAddress: '192.0.2.80', listenPorts: [80] },
+  ...{ targetAddress: '192.0.2.9', targetPorts: [8080], hostName: 'vmtest0' },
+};
+const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encoding: 'utf8' }).includes('dnat ip to 192.0.2.9:8080');
 
 (machinesAreUsable() ? describe : describe.skip)('virtual machines on QEMU', () => {
   let base: string;
@@ -73,6 +80,7 @@ const never = new AbortController().signal;
   };
   const agentAnswers = (): Promise<void> =>
     until(async () => (await driver.state(spec, handle)).processes > 0, BOOT_MS, 'the agent to answer');
+  const mebibytes = async (): Promise<number> => Number(await run('awk', '/MemTotal/ { print $2 }', '/proc/meminfo')) / 1024;
   const log = async (): Promise<string> => (await driver.consoleLog(spec)).toString('latin1');
 
   beforeAll(async () => {
@@ -87,7 +95,14 @@ const never = new AbortController().signal;
       tpms: ['tpm'],
       disks: [
         {
-          ...{ device: 'root', source: { path: join(volumePath, 'root.img') }, kind: 'disk', readonly: false, bus: 'virtio-scsi' },
+          ...{
+            device: 'root',
+            source: { path: join(volumePath, 'root.img') },
+            isOwn: true,
+            kind: 'disk',
+            readonly: false,
+            bus: 'virtio-scsi',
+          },
           ...{ cache: 'none', bootPriority: 1, limits: {} },
         },
       ],
@@ -176,7 +191,7 @@ const never = new AbortController().signal;
     truncateSync(path, 64 * 2 ** 20);
     mkdirSync(folder);
     writeFileSync(join(folder, 'hello'), 'from the host');
-    const disk = (device: string, bus: DiskSpec['bus']): DiskSpec => ({ ...root, device, bus, source: { path } });
+    const disk = (device: string, bus: DiskSpec['bus']): DiskSpec => ({ ...root, device, bus, source: { path }, isOwn: false });
     const nic: NicSpec = {
       ...{ device: 'lan', kind: 'p2p', name: 'eth0', hostName: 'vmtest0', hwaddr: '00:16:3e:00:00:01', parent: undefined, mtu: undefined },
       routes: [],
@@ -204,12 +219,7 @@ const never = new AbortController().signal;
     };
     const sees = (command: string, expected: string): Promise<void> =>
       until(async () => (await run('sh', '-c', `${command}; true`)) === expected, 10_000, `${command} to print ${expected}`);
-    const proxy: ProxySpec = {
-      ...{ kind: 'nat', device: 'web', protocol: 'tcp', family: 4, listenAddress: '192.0.2.80', listenPorts: [80] },
-      ...{ targetAddress: '192.0.2.9', targetPorts: [8080], hostName: 'vmtest0' },
-    };
-    const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encoding: 'utf8' }).includes('dnat ip to 192.0.2.9:8080');
-    await change({ disks: [root, disk('data', 'virtio-scsi')], nics: [nic], mounts: [mount], proxies: [proxy] });
+    await change({ disks: [root, disk('data', 'virtio-scsi')], nics: [nic], mounts: [mount], proxies: [PROXY] });
     expect(forwards()).toBe(true);
     await sees('cat /sys/block/sdb/size', '131072');
     await sees('cat /sys/class/net/eth0/address', nic.hwaddr);
@@ -238,13 +248,29 @@ const never = new AbortController().signal;
   });
 
   test('it gets more memory than it booted with, which the next tests save and move', async () => {
-    const total = async (): Promise<number> => Number(await run('awk', '/MemTotal/ { print $2 }', '/proc/meminfo')) / 1024;
     await run('sh', '-c', 'echo online >/sys/devices/system/memory/auto_online_blocks');
-    expect(await total()).toBeLessThan(300);
+    expect(await mebibytes()).toBeLessThan(300);
     const after = { ...spec, config: { ...spec.config, 'limits.memory': '448MiB' } };
     await driver.update(spec, after);
     spec = after;
-    await until(async () => (await total()) > 320, BOOT_MS, 'the guest to use the new memory');
+    await until(async () => (await mebibytes()) > 320, BOOT_MS, 'the guest to use the new memory');
+  });
+
+  test('new options of its root disk wait for the next start, and its memory is not saved until then', async () => {
+    const after = { ...spec, disks: (spec.disks ?? []).map((disk): DiskSpec => ({ ...disk, bus: 'virtio-blk' })) };
+    await driver.update(spec, after);
+    expect(await run('ls', '/sys/block')).toBe('sda');
+    await expect(driver.saveState(after, join(base, 'state'), never, nothing)).rejects.toThrow('of the root disk. Restart the instance');
+    await driver.update(after, spec);
+  });
+
+  test('a frozen guest stays frozen when its state cannot be recorded', async () => {
+    await driver.freeze(spec);
+    const saving = driver.saveState(spec, join(base, 'state'), never, () => Promise.reject(new Error('no quorum')));
+    await expect(saving).rejects.toThrow('no quorum');
+    expect([await driver.isFrozen(spec), existsSync(join(base, 'state'))]).toEqual([true, false]);
+    await driver.unfreeze(spec);
+    await agentAnswers();
   });
 
   test('its state is copied for a snapshot, and saved for the next start', async () => {
@@ -257,11 +283,14 @@ const never = new AbortController().signal;
     });
     expect(await mark()).toBe('one');
     await run('sh', '-c', 'echo two >/run/mark');
-    await driver.saveState(spec, state, never);
+    await driver.saveState(spec, state, never, nothing);
     await ended();
     await driver.release(spec);
-    handle = await driver.startFromState(spec, state, never);
-    expect(await mark()).toBe('two');
+    const changed = (config: InstanceSpec['config']): InstanceSpec => ({ ...spec, config: { ...spec.config, ...config } });
+    await expect(driver.startFromState(changed({ 'security.secureboot': 'true' }), state, never)).rejects.toThrow('Undo the change');
+    handle = await driver.startFromState(changed({ 'limits.memory': '320MiB' }), state, never);
+    expect([await mark(), existsSync(state)]).toEqual(['two', false]);
+    await until(async () => (await mebibytes()) < 300, BOOT_MS, 'the guest to follow the limit that changed while it was saved');
     await driver.kill(spec);
     await ended();
     await driver.release(spec);
@@ -302,7 +331,9 @@ const never = new AbortController().signal;
     await run('sh', '-c', 'echo moving >/run/mark');
     // Both see the disk.
     const order = { disks: [], signal: never, onProgress: () => undefined };
-    await Promise.all([other.receiveLive(spec, async () => there, never), driver.sendLive(spec, async () => here, order)]);
+    const arriving = other.receiveLive({ ...spec, proxies: [PROXY] }, async () => there, never);
+    await Promise.all([arriving, driver.sendLive(spec, async () => here, order)]);
+    expect(forwards()).toBe(true);
     // Nobody has decided yet where it runs: it stands still at both ends, and can go on at either.
     expect(await Promise.all([driver.isFrozen(spec), other.isFrozen(spec)])).toEqual([true, true]);
     await expect(driver.unfreeze(spec)).rejects.toThrow('The instance is being moved');

@@ -281,7 +281,7 @@ export class InstancePowerService {
     this.causes.set(instance.id, 'stop');
     try {
       const ended = this.runtime.untilStopped(instance.id, undefined);
-      await this.memory.stop(instance, this.runtime.applied(instance.id) ?? this.specs.known(instance), signal);
+      await this.memory.stop(instance, signal);
       await ended;
     } finally {
       this.causes.delete(instance.id);
@@ -375,8 +375,8 @@ export class InstancePowerService {
   }
 
   /** With its host, or after an evacuation. An instance with saved memory continues from there. */
-  startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
-    const stateful = instance.stateful && isTrue(instance.expandedConfig['migration.stateful']);
+  async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    const stateful = this.memory.has(instance) && isTrue(instance.expandedConfig['migration.stateful']);
     return this.apply(caller, instance, { action: 'start', timeout: -1, force: false, stateful }, signal);
   }
 

@@ -1,7 +1,8 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instance.js';
+import { Fault } from '@incus/base/fault.js';
 import type { InstanceSpec, StateKeeping } from '@incus/drivers/instance/driver.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
@@ -13,6 +14,14 @@ import { SavedMemory } from './saved-memory.js';
 let slice: DaemonSlice;
 let volumePath = '';
 const restored: string[] = [];
+/** The next save or start fails there. */
+let failure: 'after the record' | 'before the guest runs' | 'after the guest ran' | undefined;
+
+function failIf(point: typeof failure): void {
+  if (failure !== point) return;
+  failure = undefined;
+  throw new Fault('internal', `failed ${point}`);
+}
 
 const result = async (answered: Promise<Answer>): Promise<string> => {
   const answer = await answered;
@@ -34,13 +43,19 @@ beforeAll(async () => {
       writeFileSync(path, 'copied memory');
       await meanwhile();
     },
-    saveState: async (spec: InstanceSpec, path: string) => {
+    saveState: async (spec: InstanceSpec, path: string, _signal, record) => {
       ({ volumePath } = spec);
       writeFileSync(path, 'memory');
+      await record();
+      failIf('after the record');
       await driver.kill(spec);
     },
     startFromState: async (spec, path, signal) => {
-      restored.push(readFileSync(path, 'utf8'));
+      failIf('before the guest runs');
+      const memory = readFileSync(path, 'utf8');
+      rmSync(path);
+      failIf('after the guest ran');
+      restored.push(memory);
       return driver.start(spec, signal);
     },
   };
@@ -122,4 +137,40 @@ test('a machine keeps its memory over a shutdown of the host, or is shut down wh
     expect(await v1()).toMatchObject({ status: 'Running' });
     expect(restored.splice(0)).toEqual(stateful ? ['memory'] : []);
   }
+});
+
+test('a start that fails keeps the memory only if the guest has not run', async () => {
+  await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
+  expect(await setState('v1', 'stop', true)).toBe('');
+  for (const point of ['before the guest runs', 'after the guest ran'] as const) {
+    failure = point;
+    expect(await setState('v1', 'start', true)).toContain(point);
+    expect(await v1()).toMatchObject({ status: 'Stopped', stateful: point === 'before the guest runs' });
+  }
+});
+
+test('a machine whose daemon died between the record and its end runs on, without the saved memory', async () => {
+  expect(await setState('v1', 'start', false)).toBe('');
+  failure = 'after the record';
+  expect(await setState('v1', 'stop', true)).toContain('after the record');
+  await slice.get(SavedMemory).removeLeftover(slice.store.readNow((view) => getInstance(view, 'default', 'v1')));
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+});
+
+test('a machine whose saved memory is missing says so, and boots with its host', async () => {
+  await slice.get(InstanceRecovery).stopAll();
+  rmSync(join(volumePath, 'state'));
+  expect(await setState('v1', 'start', true)).toContain('is missing: start it with --stateless');
+  await slice.get(InstanceRecovery).autostart(new AbortController().signal);
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+});
+
+test('a refresh discards the saved memory with the disk', async () => {
+  const copy = (name: string, source: string, refresh: boolean): Promise<string> =>
+    result(slice.ask('POST', '/1.0/instances', { name, source: { type: 'copy', source, refresh, instance_only: true } }));
+  expect(await copy('v2', 'v1', false)).toBe('');
+  expect(await setState('v1', 'stop', true)).toBe('');
+  expect(await copy('v1', 'v2', true)).toBe('');
+  expect(await v1()).toMatchObject({ stateful: false });
 });

@@ -18,7 +18,7 @@ import { InstanceRuntime } from './instance-runtime.js';
 import { SpecBuilder } from './spec-builder.js';
 
 /** In the instance's volume, as stock servers have it. */
-const FILE = 'state';
+const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
 
 /**
  * What an instance had in memory when it was stopped.
@@ -56,31 +56,38 @@ export class SavedMemory {
    * For a snapshot of a running instance, which has the memory beside the disks.
    * @param copyDisks Copies the volume, while the instance stands still.
    */
-  async copy(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
-    const path = join(spec.volumePath, FILE);
+  async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
+    const driver = this.keeper(instance, 'stateful snapshots of containers');
+    const spec = await this.runningSpec(instance);
     try {
-      await this.keeper(instance, 'stateful snapshots of containers').copyState(spec, path, signal, copyDisks);
+      await driver.copyState(spec, fileOf(spec), signal, copyDisks);
     } finally {
-      await rm(path, { force: true });
+      await rm(fileOf(spec), { force: true });
     }
   }
 
-  /** Ends the instance; recording the end is the caller's. On failure it runs on. */
-  async stop(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<void> {
-    await this.require(instance, 'stop').saveState(spec, join(spec.volumePath, FILE), signal);
-    await this.note(instance, true);
+  /** Ends the instance; recording the end is the caller's. On failure it runs on, also when the cluster has no quorum. */
+  async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    const driver = this.require(instance, 'stop');
+    const spec = await this.runningSpec(instance);
+    await driver.saveState(spec, fileOf(spec), signal, () => this.note(instance, true));
+  }
+
+  /** A record that timed out may have been stored all the same, after the file was removed. */
+  has(instance: InstanceRecord): boolean {
+    return instance.stateful && existsSync(fileOf(this.specs.known(instance)));
   }
 
   async start(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
+    if (!this.has(instance)) throw invalid('The saved state of the instance is missing: start it with --stateless');
     await this.note(instance, false);
     try {
-      const handle = await driver.startFromState(spec, join(spec.volumePath, FILE), signal);
-      await rm(join(spec.volumePath, FILE), { force: true });
-      return handle;
+      return await driver.startFromState(spec, fileOf(spec), signal);
     } catch (error) {
-      await this.note(instance, true);
+      // Without the file the instance has run, and may have changed its disks.
+      if (existsSync(fileOf(spec))) await this.note(instance, true);
       throw error;
     }
   }
@@ -88,22 +95,28 @@ export class SavedMemory {
   /** At the daemon's start: removes what an earlier one had not finished, and lets the instance go on that stood still for it. */
   async removeLeftover(instance: InstanceRecord): Promise<void> {
     const driver = this.runtime.driver(instance.type);
-    if (instance.stateful || !canKeepState(driver)) return;
+    const isKept = instance.stateful && !this.runtime.isRunning(instance.id);
+    if (isKept || !canKeepState(driver)) return;
     const spec = this.specs.known(instance);
-    const path = join(spec.volumePath, FILE);
-    if (!existsSync(path)) return;
-    if (this.runtime.isFrozen(instance.id)) {
-      await driver.unfreeze(spec);
-      this.runtime.setFrozen(instance.id, false);
+    if (existsSync(fileOf(spec))) {
+      if (this.runtime.isFrozen(instance.id)) {
+        await driver.unfreeze(spec);
+        this.runtime.setFrozen(instance.id, false);
+      }
+      await rm(fileOf(spec), { force: true });
     }
-    await rm(path, { force: true });
+    if (instance.stateful) await this.note(instance, false);
   }
 
   /** Before a start without it. There may also be one that came with a snapshot. */
-  async drop(instance: InstanceRecord, { volumePath }: InstanceSpec): Promise<void> {
+  async drop(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
     if (!canKeepState(this.runtime.driver(instance.type))) return;
     if (instance.stateful) await this.note(instance, false);
-    await rm(join(volumePath, FILE), { force: true });
+    await rm(fileOf(spec), { force: true });
+  }
+
+  private async runningSpec(instance: InstanceRecord): Promise<InstanceSpec> {
+    return this.runtime.applied(instance.id) ?? (await this.specs.complete(instance));
   }
 
   private note({ id }: InstanceRecord, isKept: boolean): Promise<void> {

@@ -1,3 +1,4 @@
+import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from './disk.js';
 import type { MountSpec, NicSpec } from './driver.js';
 
@@ -10,18 +11,19 @@ export interface DeviceChanges<T> {
 }
 
 /** For devices that are replaced whatever changes about them. */
-export function replacements<T>(before: readonly T[], after: readonly T[]): Pick<DeviceChanges<T>, 'removed' | 'added'> {
-  const had = new Set(before.map((one) => JSON.stringify(one)));
-  const wanted = new Set(after.map((one) => JSON.stringify(one)));
-  return {
-    removed: before.filter((one) => !wanted.has(JSON.stringify(one))),
-    added: after.filter((one) => !had.has(JSON.stringify(one))),
-  };
+export function replacements<T>(
+  before: readonly T[],
+  after: readonly T[],
+  keyOf = (one: T): string => JSON.stringify(one),
+): Pick<DeviceChanges<T>, 'removed' | 'added'> {
+  const had = new Set(before.map(keyOf));
+  const wanted = new Set(after.map(keyOf));
+  return { removed: before.filter((one) => !wanted.has(keyOf(one))), added: after.filter((one) => !had.has(keyOf(one))) };
 }
 
-/** Removed deepest first, added in the order given. */
+/** Removed deepest first, added in the order given. New owners apply at the next start: the guest would lose its mount. */
 export function mountChanges(before: readonly MountSpec[], after: readonly MountSpec[]): DeviceChanges<MountSpec> {
-  const { removed, added } = replacements(before, after);
+  const { removed, added } = replacements(before, after, (mount) => JSON.stringify({ ...mount, owners: undefined }));
   return { removed: removed.toSorted((a, b) => depth(b) - depth(a)), added, adjusted: [] };
 }
 
@@ -54,9 +56,17 @@ export function nicChanges(before: readonly NicSpec[], after: readonly NicSpec[]
 /** Whether it is a pair of which one end stays on the host. */
 export const hasHostSide = ({ kind }: Pick<NicSpec, 'kind'>): boolean => kind === 'bridged' || kind === 'p2p' || kind === 'routed';
 
-/** Only the limits of a disk change while it is there. */
+/**
+ * Only the limits of a disk change while it is there. The guest cannot do without its root disk, whose other options apply at the next
+ * start.
+ * @throws Fault `invalid`: the root disk has a different name
+ */
 export function diskChanges(before: readonly DiskSpec[], after: readonly DiskSpec[]): DeviceChanges<DiskSpec> {
-  const same = (a: DiskSpec, b: DiskSpec): boolean => JSON.stringify(unlimited(a)) === JSON.stringify(unlimited(b));
+  const [was, becomes] = [before, after].map((disks) => disks.find(({ isOwn }) => isOwn === true)?.device);
+  if (was !== becomes)
+    throw invalid(`The root disk cannot be renamed from "${was}" to "${becomes}" while the instance runs. Stop it first`);
+  const same = (a: DiskSpec, b: DiskSpec): boolean =>
+    (a.isOwn === true && b.isOwn === true) || JSON.stringify(unlimited(a)) === JSON.stringify(unlimited(b));
   return {
     removed: before.filter((disk) => !after.some((other) => same(disk, other))),
     added: after.filter((disk) => !before.some((other) => same(disk, other))),

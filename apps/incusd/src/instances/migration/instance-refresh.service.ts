@@ -9,7 +9,12 @@ import {
   listInstanceSnapshots,
   type NewInstanceSnapshot,
 } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import {
+  findInstanceById,
+  type InstanceRecord,
+  patchInstanceConfig,
+  setInstanceStateful,
+} from '@incus/db/repositories/instances.repository.js';
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -94,6 +99,8 @@ export class InstanceRefresh {
       for (const name of names) undo.add('remove a snapshot', () => this.snapshots.remove(volume, name));
       await this.store.transaction(async (tx) => {
         patchInstanceConfig(tx, instance.id, { 'volatile.uuid.generation': generation });
+        // Its saved memory went with its disk.
+        await setInstanceStateful(tx, instance.id, false);
         const { id: volumeId } = getStorageVolume(tx, volume);
         for (const { row, volume: described } of arriving) {
           if (findInstanceSnapshot(tx, instance.id, row.name) !== undefined) continue;

@@ -140,7 +140,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
   ): Promise<void> {
     const copyDisks = (): Promise<void> => this.volumes.create(this.specs.volumeOf(instance), name, signal);
     if (!stateful) return this.copies.still(caller, instance, copyDisks);
-    return this.memory.copy(instance, this.runtime.applied(instance.id) ?? this.specs.known(instance), signal, copyDisks);
+    return this.memory.copy(instance, signal, copyDisks);
   }
 
   renameCopy(instance: InstanceRecord, name: string, newName: string): Promise<void> {

@@ -145,11 +145,15 @@ export async function receiveDisks(
     const name = nodeName(device);
     await monitor.run('block-export-add', { type: 'nbd', id: mirrorOf(device), 'node-name': name, name, writable: true });
     void accept(diskConnection(device)).then(
-      async (connection) => {
-        const socket = await connectToSocket(folder, LISTENING);
-        sockets.push(socket);
-        joinStreams(socket, connection);
-      },
+      (connection) =>
+        connectToSocket(folder, LISTENING).then(
+          (socket) => {
+            sockets.push(socket);
+            joinStreams(socket, connection);
+          },
+          // QEMU has ended. The move fails at both ends.
+          () => connection.destroy(),
+        ),
       // The source does not get this far, and says why.
       () => undefined,
     );

@@ -56,3 +56,7 @@ const SMALL = '/usr/share/OVMF/OVMF_VARS.ms.fd';
   for (const name of ['qemu.nvram', 'OVMF_VARS.2MB.ms.fd'])
     expect(readFileSync(join(folder, name), 'latin1').slice(0, 12)).toBe('boot entries');
 });
+
+test('a machine that asks for Secure Boot does not boot by BIOS', async () => {
+  await expect(prepareFirmware(spec({ 'security.csm': 'true' }))).rejects.toThrow('set security.secureboot=false');
+});

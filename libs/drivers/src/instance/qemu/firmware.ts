@@ -71,12 +71,17 @@ export async function missingFirmware(architecture: string): Promise<string | un
 export async function prepareFirmware(spec: Pick<InstanceSpec, 'architecture' | 'config' | 'volumePath'>): Promise<Firmware | undefined> {
   const { architecture, config, volumePath } = spec;
   if (bringsFirmware(rawArguments(config['raw.qemu']))) return undefined;
+  const isSecure = !isFalse(config['security.secureboot']);
   if (isTrue(config['security.csm'])) {
+    if (isSecure)
+      throw new Fault(
+        'invalid',
+        "Secure boot can't be enabled while CSM is turned on. Please set security.secureboot=false on the instance",
+      );
     const code = await firstThatExists(BIOS, (path) => [path]);
     if (code === undefined) throw new Fault('invalid', 'security.csm needs SeaBIOS: install the package "seabios"');
     return { kind: 'bios', code };
   }
-  const isSecure = !isFalse(config['security.secureboot']);
   const pairs = PAIRS[architecture]?.[isSecure ? 'secure' : 'plain'] ?? [];
   const link = join(volumePath, NVRAM);
   const present = await readlink(link).catch(() => undefined);

@@ -4,33 +4,33 @@ import { setCpus } from './live-limits.js';
 import type { QemuHost } from './qemu-host.js';
 import type { QmpClient } from './qmp-client.js';
 
-/** A guest with one processor that was there from the start, one that was plugged in, and no place for a third. */
-function guest(): { readonly monitor: QmpClient; readonly commands: string[] } {
-  const commands: string[] = [];
+/** A guest that booted with two processors, and has no place for a third. */
+function guest(): { readonly monitor: QmpClient; readonly removed: string[] } {
+  const removed: string[] = [];
   const answers: Readonly<Record<string, unknown>> = {
     'query-hotpluggable-cpus': [
-      { type: 'cpu', props: { 'socket-id': 1 }, 'qom-path': '/machine/peripheral/cpu-1' },
+      { type: 'cpu', props: { 'socket-id': 1 }, 'qom-path': '/machine/unattached/device[2]' },
       { type: 'cpu', props: { 'socket-id': 0 }, 'qom-path': '/machine/unattached/device[0]' },
     ],
     'query-cpus-fast': [],
   };
-  const run = async (command: string): Promise<unknown> => {
-    commands.push(command);
+  const run = async (command: string, { id }: { readonly id?: string } = {}): Promise<unknown> => {
+    if (command === 'device_del') removed.push(id ?? '');
     return answers[command];
   };
-  return { monitor: { run } as unknown as QmpClient, commands };
+  return { monitor: { run } as unknown as QmpClient, removed };
 }
 
 const spec = (limit: string): InstanceSpec => ({ id: 1, config: { 'limits.cpu': limit } }) as unknown as InstanceSpec;
 const host = (accelerator: QemuHost['accelerator']): QemuHost =>
   ({ accelerator, cpus: [0, 1], numaNodes: new Map() }) as unknown as QemuHost;
 
-test('a processor that was plugged in goes, but waits for the next start where it is emulated', async () => {
+test('the last processor goes, but waits for the next start where it is emulated', async () => {
   const [real, emulated] = [guest(), guest()];
   await setCpus(real.monitor, spec('1'), host('kvm'));
-  expect(real.commands).toContain('device_del');
+  expect(real.removed).toEqual(['/machine/unattached/device[2]']);
   await setCpus(emulated.monitor, spec('1'), host('tcg'));
-  expect(emulated.commands).not.toContain('device_del');
+  expect(emulated.removed).toEqual([]);
 });
 
 test('more processors than there are places for are refused', async () => {

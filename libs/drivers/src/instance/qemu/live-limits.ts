@@ -1,5 +1,5 @@
 import { parseCpuLimit } from '@incus/api/instance-limits.js';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, faultFrom } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { cpusOfNodes } from '../../host/numa-nodes.js';
 import { runOk } from '../../host/process.js';
@@ -20,9 +20,6 @@ interface CpuPlace {
   readonly 'qom-path'?: string;
 }
 
-/** Where QEMU keeps what was plugged in while the guest ran. */
-const PLUGGED = '/machine/peripheral/';
-
 /** CPUs of the host that the guest may use. With `balanced` nodes, machines take turns by their ids. */
 export function cpusFor({ id, config }: Pick<InstanceSpec, 'id' | 'config'>, { cpus, numaNodes }: QemuHost): readonly number[] {
   const nodes = [...numaNodes].filter(([, on]) => on.length > 0).map(([node]) => node);
@@ -33,7 +30,7 @@ export function cpusFor({ id, config }: Pick<InstanceSpec, 'id' | 'config'>, { c
 
 /**
  * Gives a running guest as many processors as `limits.cpu` says, and each its own of the host where that names some.
- * The guest keeps those that it booted with until its next start.
+ * An emulated guest keeps those that it has until its next start.
  * @throws Fault `invalid` for more than QEMU has places for
  */
 export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<void> {
@@ -48,11 +45,11 @@ export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: Qemu
   const free = places.filter((place) => place['qom-path'] === undefined);
   // QEMU 7.2 hangs when a processor goes that it emulates.
   const canRemove = host.accelerator === 'kvm';
-  const removable = present.filter((place) => canRemove && place['qom-path']?.startsWith(PLUGGED)).toReversed();
+  const removable = canRemove ? present.toReversed() : [];
   for (const { type, props } of free.slice(0, Math.max(0, wanted - present.length)))
     await monitor.run('device_add', { driver: type, id: `cpu-${Object.values(props).join('-')}`, ...props });
   const tooMany = Math.max(0, present.length - wanted);
-  for (const place of removable.slice(0, tooMany)) await monitor.run('device_del', { id: place['qom-path']?.slice(PLUGGED.length) });
+  for (const place of removable.slice(0, tooMany)) await monitor.run('device_del', { id: place['qom-path'] });
   await pinCpus(monitor, limit, cpusFor(spec, host));
 }
 
@@ -71,6 +68,16 @@ export async function setFirstLimits({ monitor, process }: RunningMachine, spec:
   if (spec.config['limits.disk.priority']) await setDiskPriority(process.pid, spec);
   const { 'limits.cpu': cpus, 'limits.cpu.nodes': nodes = '' } = spec.config;
   if (parseCpuLimit(cpus)?.kind === 'set' || nodes !== '') await pinCpus(monitor, cpus, cpusFor(spec, host));
+}
+
+/** For a guest whose memory was restored. @param keys The limits that have changed since it was saved. */
+export async function catchUpLimits(monitor: QmpClient, spec: InstanceSpec, host: QemuHost, keys: readonly string[]): Promise<void> {
+  try {
+    if (keys.includes('limits.memory')) await setMemory(monitor, spec, host);
+    if (keys.includes('limits.cpu')) await setCpus(monitor, spec, host);
+  } catch (error) {
+    throw faultFrom(`The saved state cannot take the new ${keys.join(' and ')}. Undo the change, or start with --stateless`, error);
+  }
 }
 
 /** Makes a running guest follow the `limits.*` keys that have changed. */

@@ -41,7 +41,7 @@ import { AgentLinks } from './agent-links.js';
 import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
 import { checkImageRequirements } from './image-requirements.js';
-import { changeLimits, setFirstLimits } from './live-limits.js';
+import { catchUpLimits, changeLimits, setFirstLimits } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
 import { changeDisks, LiveMachine } from './live-machine.js';
 import { changeShares } from './live-shares.js';
@@ -77,9 +77,10 @@ import { type CommandLine, missesWritesToModules, SOCKETS } from './qemu-config.
 import { lookAtQemu, type QemuHost } from './qemu-host.js';
 import { OperatorStages } from './raw-commands.js';
 import { RunningMachine } from './running-machine.js';
-import { cancelTransfer, openState, receiveMemory, type SavedState, writeState } from './saved-state.js';
+import { cancelTransfer, openState, receiveMemory, type StateFile, writeThen } from './saved-state.js';
 import { takeScreenshot } from './screenshot.js';
 import { serveFolders } from './shared-folders.js';
+import { checkSavedSettings, noteSettings, refusePendingChanges } from './start-settings.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
@@ -148,25 +149,15 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     }
   }
 
-  async saveState(spec: InstanceSpec, path: string, signal: AbortSignal): Promise<void> {
+  async saveState(spec: InstanceSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
     const machine = await this.machines.require(spec);
-    await this.savable(machine, spec, async () => {
-      await machine.monitor.run('stop');
-      await writeState(machine.monitor, path, signal);
-    });
+    await this.savable(machine, spec, () => writeThen(machine.monitor, spec, { path, signal, next: record }));
     await endMachine(machine);
   }
 
   async copyState(spec: InstanceSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
     const machine = await this.machines.require(spec);
-    const goOn = await this.savable(machine, spec, async () => {
-      await machine.monitor.run('stop');
-      await writeState(machine.monitor, path, signal);
-      await meanwhile().catch(async (error: unknown) => {
-        await rm(path, { force: true });
-        throw error;
-      });
-    });
+    const goOn = await this.savable(machine, spec, () => writeThen(machine.monitor, spec, { path, signal, next: meanwhile }));
     await goOn();
   }
 
@@ -176,6 +167,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const machine = await this.machines.require(spec);
     const { monitor } = machine;
     const { folder } = filesOf(this.paths, spec.key);
+    // Before the disks are sent, which takes long.
+    await refusePendingChanges(folder, spec);
     await writeFile(join(folder, MOVING), '');
     const mirrors = new DiskMirrors(monitor, machine.process.pid);
     try {
@@ -201,7 +194,9 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   async copyLive(spec: InstanceSpec, after: InstanceSpec, order: LiveOrder): Promise<void> {
     const machine = await this.machines.require(spec);
-    await writeFile(join(filesOf(this.paths, spec.key).folder, MOVING), '');
+    const { folder } = filesOf(this.paths, spec.key);
+    await refusePendingChanges(folder, spec);
+    await writeFile(join(folder, MOVING), '');
     await copyDisks(machine.monitor, after, order);
     // The folder with the agent is the former volume's until then.
     machine.needsNewProcess = true;
@@ -240,14 +235,17 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   private async launch(
     spec: InstanceSpec,
     signal: AbortSignal,
-    saved: SavedState | ArrivingState | undefined,
+    saved: StateFile | ArrivingState | undefined,
     accept?: LiveConnect,
   ): Promise<InstanceHandle> {
     const host = await this.usableHost(spec);
     if ((await this.machines.find(spec)) !== undefined) throw conflict('The instance is already running');
+    const file = saved !== undefined && 'path' in saved ? saved : undefined;
+    const changedLimits = checkSavedSettings(file?.settings ?? {}, spec);
     try {
       await prepareFolders(this.paths, spec);
       const { folder } = filesOf(this.paths, spec.key);
+      await noteSettings(folder, spec);
       if (accept !== undefined) await writeFile(join(folder, MOVING), '');
       const stages = new OperatorStages(spec, this.events?.atStage);
       const parts = { host, layout: saved?.layout, changed: (argv: CommandLine) => stages.config(argv) };
@@ -259,6 +257,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       machine.needsNewProcess = saved !== undefined || (await exists(join(spec.volumePath, AGENT_TEMPLATES)));
       await stages.run('early', machine.monitor, argv);
       await setFirstLimits(machine, spec, host);
+      await this.proxies.follow(spec.key, process, spec.proxies);
       const devices = saved !== undefined && 'disks' in saved ? saved.disks : [];
       const arriving =
         accept === undefined ? undefined : await receiveDisks(machine.monitor, folder, { disks: spec.disks ?? [], devices, accept });
@@ -271,8 +270,9 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       for (const usb of spec.usbs ?? []) await new LiveMachine(machine.monitor, false).addUsb(usb);
       for (const nic of spec.nics) if (nic.isDisconnected === true) await new LiveMachine(machine.monitor, false).setLink(nic);
       if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
-      await this.proxies.follow(spec.key, process, spec.proxies);
+      await catchUpLimits(machine.monitor, spec, host, changedLimits);
       await stages.run('pre-start', machine.monitor, argv);
+      if (file !== undefined) await rm(file.path);
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
       if (saved !== undefined && agent !== undefined) await this.links.restore(machine, spec, agent);
@@ -511,19 +511,23 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   /**
    * Makes a running guest one that QEMU can save, for `work`. Where that fails the guest goes on.
-   * @returns Lets it go on.
+   * @returns Lets it go on, or freezes it again if it was frozen.
    */
   private async savable(machine: RunningMachine, spec: InstanceSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
-    refuseWhileExported(filesOf(this.paths, spec.key).folder);
+    const { folder } = filesOf(this.paths, spec.key);
+    refuseWhileExported(folder);
+    await refusePendingChanges(folder, spec);
     const bound = spec.mounts[0]?.device ?? boundDevice(spec);
     if (bound !== undefined)
       throw new Fault(
         'invalid',
         `The state of an instance with folders or hardware of the host cannot be saved: remove device "${bound}" first`,
       );
+    const wasFrozen = STANDING_STILL.has(await statusOf(machine));
     const goOn = async (): Promise<void> => {
       await machine.monitor.run('cont');
       await this.links.restore(machine, spec);
+      if (wasFrozen) await machine.monitor.run('stop');
     };
     try {
       // The guest has a part in what follows, also one that was frozen.

@@ -2,9 +2,11 @@ import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
+import type { InstanceSpec } from '../driver.js';
 import { layoutOf, LayoutSchema, type MachineLayout } from './machine-layout.js';
 import type { QmpClient } from './qmp-client.js';
 import { flushFile } from './ready-disk.js';
+import { settingsOf, type StartSettings, StartSettingsSchema } from './start-settings.js';
 
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;
@@ -28,33 +30,52 @@ export interface SavedState {
   readonly isArriving: boolean;
 }
 
+/** A machine that was saved to a file. */
+export interface StateFile extends SavedState {
+  readonly path: string;
+  readonly settings: StartSettings;
+}
+
 /** @param more What only whoever reads it knows. */
 export const headerOf = async (monitor: QmpClient, more: object = {}): Promise<string> =>
   JSON.stringify({ format: FORMAT, layout: await layoutOf(monitor), ...more }).padEnd(HEADER_BYTES);
 
-/** Writes a machine that stands still to a new file. On failure there is none. @throws Fault with QEMU's reason */
-export async function writeState(monitor: QmpClient, path: string, signal: AbortSignal): Promise<void> {
+/**
+ * Pauses a machine, writes it to a new file, and calls `next`. If either fails, there is no file.
+ * @throws Fault with QEMU's reason
+ */
+export async function writeThen(
+  monitor: QmpClient,
+  spec: InstanceSpec,
+  { path, signal, next }: { readonly path: string; readonly signal: AbortSignal; readonly next: () => Promise<void> },
+): Promise<void> {
+  await monitor.run('stop');
   const descriptor = openSync(path, 'w', 0o600);
   try {
-    writeSync(descriptor, await headerOf(monitor));
-    await sendMemory(monitor, descriptor, signal);
+    try {
+      writeSync(descriptor, await headerOf(monitor, { settings: settingsOf(spec) }));
+      await sendMemory(monitor, descriptor, signal);
+    } finally {
+      closeSync(descriptor);
+    }
     await flushFile(path);
+    await next();
   } catch (error) {
     await rm(path, { force: true });
     throw error;
-  } finally {
-    closeSync(descriptor);
   }
 }
 
 /** The caller closes it. @throws Fault `invalid` for a file that is none of ours */
-export function openState(path: string): SavedState {
+export function openState(path: string): StateFile {
   // An imported volume may hold a link or a pipe here.
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     const header = Buffer.alloc(HEADER_BYTES);
     const size = readSync(descriptor, header, 0, HEADER_BYTES, null);
-    return { layout: layoutIn(header.toString('utf8', 0, size)), descriptor, isArriving: false };
+    const text = header.toString('utf8', 0, size);
+    const settings = StartSettingsSchema.safeParse(parsed(text).settings).data ?? {};
+    return { layout: layoutIn(text), descriptor, isArriving: false, path, settings };
   } catch (error) {
     closeSync(descriptor);
     throw error;
@@ -68,7 +89,7 @@ export function layoutIn(header: string): MachineLayout {
   throw invalid('The saved state of the instance cannot be read: start it without the state');
 }
 
-function parsed(text: string): { readonly format?: string; readonly layout?: unknown } {
+function parsed(text: string): { readonly format?: string; readonly layout?: unknown; readonly settings?: unknown } {
   try {
     return (JSON.parse(text) as object | null) ?? {};
   } catch {

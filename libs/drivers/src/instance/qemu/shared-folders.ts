@@ -33,7 +33,8 @@ export async function serveFolders(helpers: MachineHelpers, mounts: readonly Mou
 export const isBy9p = ({ bus, made, owners }: Pick<MountSpec, 'bus' | 'made' | 'owners'>, hasVirtiofsd: boolean): boolean =>
   bus === '9p' || (bus === undefined && !hasVirtiofsd && made === undefined && owners === undefined);
 
-function requireFolder({ device, isFile, made, bus }: MountSpec): void {
+function requireFolder({ device, isFile, made, bus, owners }: MountSpec): void {
+  if (owners !== undefined && bus === '9p') throw notImplemented(`io.bus=9p together with raw.idmap (device "${device}")`);
   if (made?.kind === 'part' && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
   if (isFile || (made !== undefined && made.kind !== 'part'))
     throw notImplemented(`sharing of a single file with a virtual machine (device "${device}")`);
