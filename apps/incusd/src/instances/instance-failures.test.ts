@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import type { Instance } from '@incus/api/instance.js';
 import type { Profile } from '@incus/api/profile.js';
 import { Fault } from '@incus/base/fault.js';
+import type { Tx } from '@incus/db/store/store.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
@@ -38,12 +39,26 @@ const reserved = (): string =>
       .find(({ spec }) => spec.name === 'ifbr0')?.reservations,
   );
 const FULL = Object.assign(new Error("ENOSPC: no space left on device, write '/somewhere'"), { code: 'ENOSPC', syscall: 'write' });
-const failNextTransaction = (): void => void jest.spyOn(slice.store, 'transaction').mockRejectedValueOnce(FULL);
+
+/** The transaction that announces `action` fails. Not simply the next one, which may be that of background work. */
+function failTransactionOf(action: string): void {
+  const transaction = slice.store.transaction.bind(slice.store);
+  const spy = jest.spyOn(slice.store, 'transaction').mockImplementation((work) =>
+    transaction((tx) => {
+      const emit: Tx['emit'] = (event) => {
+        if (event.lifecycle.action !== action) return tx.emit(event);
+        spy.mockRestore();
+        throw FULL;
+      };
+      return work(Object.create(tx, { emit: { value: emit } }) as Tx);
+    }),
+  );
+}
 
 test('an instance that could not be deleted keeps its addresses', async () => {
   const before = reserved();
   expect(before).toContain('10.9.8.7');
-  failNextTransaction();
+  failTransactionOf('instance-deleted');
   expect(await slice.outcome(await slice.ask('DELETE', C1))).toBe('ENOSPC: no space left on device');
   expect(JSON.parse(reserved())).toEqual(JSON.parse(before));
   expect(slice.local.volumeIntents()).toEqual([]);
@@ -54,7 +69,7 @@ test('a change that could not be stored is taken back from what runs, addresses 
   await state('start');
   const applied = (): unknown => slice.get(InstanceRuntime).applied(slice.get(InstanceRuntime).runningIds()[0] ?? 0)?.nics;
   const [nics, before] = [applied(), reserved()];
-  failNextTransaction();
+  failTransactionOf('instance-updated');
   const answer = await slice.ask('PATCH', C1, {
     devices: { eth0: { ...NIC, 'ipv4.address': '10.9.8.9' }, eth1: { type: 'nic', nictype: 'p2p' } },
   });
@@ -72,7 +87,7 @@ test('a failed change, start or rename costs an instance neither its lease nor i
   driver.failNext('start', new Error('no start'));
   expect(await slice.outcome(await slice.ask('PUT', `${C1}/state`, { action: 'start' }))).toContain('no start');
   expect([endedLeases.length, reserved()]).toEqual([ended, before]);
-  failNextTransaction();
+  failTransactionOf('instance-renamed');
   expect(await slice.outcome(await slice.ask('POST', C1, { name: 'c2' }))).toContain('ENOSPC');
   expect([endedLeases.length, reserved()]).toEqual([ended, before]);
   await state('start');

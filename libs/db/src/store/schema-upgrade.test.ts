@@ -45,11 +45,10 @@ test('a step of the schema waits until every member that is there knows it, and 
 
 test('a member that is restarted with the new version is waited for', async () => {
   await replicas.stores[2]?.close();
-  const opening = [replicas.restart(0, RULES), replicas.restart(1, RULES)];
-  const startMs = performance.now();
-  opening.push(replicas.restart(2, RULES));
-  await Promise.all(opening);
-  expect(performance.now() - startMs).toBeLessThan(PATIENCE.returnMs);
+  // The others never give up on it: only its return can end their wait.
+  const patient = { ...PATIENCE, returnMs: 3_600_000 };
+  for (const store of await Promise.all([0, 1, 2].map((at) => replicas.restart(at, RULES, patient))))
+    expect(await store.read(isThere)).toBe(true);
   expect(failures).toEqual([]);
   await expectSame();
 });

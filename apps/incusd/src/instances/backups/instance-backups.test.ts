@@ -127,11 +127,9 @@ describe('a backup', () => {
   test('without a file goes with all others like it, in one transaction', async () => {
     for (const name of ['a', 'b', 'kept', 'c']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b', 'c']) rmSync(folder('instances', 'c', name));
-    const { revision } = slice.store;
-    await slice.get(BackupSweeper).removeHalfMade();
-    expect([await names(), slice.store.revision - revision]).toEqual([['kept'], 1]);
-    await slice.get(BackupSweeper).removeHalfMade();
-    expect(slice.store.revision - revision).toBe(1);
+    const sweep = (): Promise<number> => slice.commitsTo('instances_backups', () => slice.get(BackupSweeper).removeHalfMade());
+    expect([await sweep(), await names()]).toEqual([1, ['kept']]);
+    expect(await sweep()).toBe(0);
   });
 });
 

@@ -122,9 +122,8 @@ describe('a backup', () => {
   test('without a file goes with all others like it, in one transaction', async () => {
     for (const name of ['a', 'b', 'kept']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b']) rmSync(folder('custom', 'pool', 'default_v', name));
-    const { revision } = slice.store;
-    await slice.get(BackupSweeper).removeHalfMade();
-    expect([await names(), slice.store.revision - revision]).toEqual([['kept'], 1]);
+    const commits = await slice.commitsTo('storage_volumes_backups', () => slice.get(BackupSweeper).removeHalfMade());
+    expect([await names(), commits]).toEqual([['kept'], 1]);
   });
 
   test('without a file goes at the next start', async () => {
