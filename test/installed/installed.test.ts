@@ -154,6 +154,8 @@ afterAll(() => {
     const installed = system.install(ours);
     expect(installed).toContain("Next: 'incus admin init'");
     expect(incus('list', '--format', 'csv', '--columns', 'n')).toBe('guest\nold\nweb\n');
+    // One that starts with the daemon is neither stopped nor running yet.
+    incus('admin', 'waitready');
     incus('delete', '--force', 'guest', 'old', 'web');
     system.ok('apt-get', 'purge', '-y', '-q', 'incus-ts', 'incus-ts-client', 'incus-ts-node');
     expect(left()).toBe('');
