@@ -198,7 +198,8 @@ export class InstancePowerService {
       // A refusal says everything; the log is of an earlier start then.
       if (error instanceof Fault && error.kind !== 'internal') throw error;
       const reason = await driver.lastFailure(spec).catch(() => '');
-      throw new Fault('internal', reason === '' ? messageOf(error) : `${messageOf(error)}: ${reason}`, {}, { cause: error });
+      const message = messageOf(error);
+      throw new Fault('internal', message.includes(reason) ? message : `${message}: ${reason}`, {}, { cause: error });
     });
     this.runtime.started(instance.id, handle, Date.now(), spec);
     await this.recordStart(caller, instance, action);

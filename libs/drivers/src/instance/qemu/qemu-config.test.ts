@@ -183,6 +183,8 @@ describe('command line of QEMU', () => {
     );
     expect(words.slice(-4)).toEqual(['-kernel', '/boot/vmlinuz', '-append', 'quiet ro']);
     expect(given(words, '-cpu')).toEqual(['max']);
+    // The kernel has index 0.
+    expect(devices(words).get('dev-incus_root')).toMatchObject({ bootindex: 1 });
   });
 });
 
