@@ -49,7 +49,7 @@ writeFileSync(
 );
 writeFileSync(
   join(rootfs, 'etc/rc'),
-  '#!/bin/sh\nip link set lo up\nip link set eth0 up 2>/dev/null && udhcpc -b -q -i eth0 -s /usr/share/udhcpc/default.script -x hostname:$(hostname) >/dev/null 2>&1 &\n',
+  '#!/bin/sh\nip link set lo up\nip link set eth0 up 2>/dev/null && udhcpc -b -q -A 2 -i eth0 -s /usr/share/udhcpc/default.script -x hostname:$(hostname) >/dev/null 2>&1 &\n',
 );
 copyFileSync(join(import.meta.dirname, 'udhcpc.sh'), join(rootfs, 'usr/share/udhcpc/default.script'));
 for (const script of ['etc/rc', 'usr/share/udhcpc/default.script']) chmodSync(join(rootfs, script), 0o755);
