@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { refuseOrphans } from '../../apps/incusd/src/takeover/orphans.js';
 import { OvnStack } from '../fixtures/ovn-stack.js';
 import { ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
@@ -159,17 +160,28 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(server.ok('exec', 'web', '--', 'cat', '/root/file')).toBe('new\n');
   });
 
-  test('all obstacles are named at once', () => {
+  test('all obstacles are named at once', async () => {
     server.sql(`INSERT INTO networks_config (network_id, key, value) SELECT id, 'bridge.mode', 'fan' FROM networks WHERE name = 'lan0';
       INSERT INTO projects_config (project_id, key, value) VALUES (1, 'restricted.unheard', 'block')`);
-    const mounted = join(server.dir, 'backups');
-    execFileSync('mount', ['--bind', mounted, mounted]);
+    const inside = ['backups', 'database', 'security', 'storage-pools/default/custom/default_data'].map((name) => join(server.dir, name));
+    const ours = kind.name === 'LXD' ? [join(server.incusDir, 'logs')] : [];
+    // It has no idmapped mounts.
+    const ram = join(server.base, 'ram');
+    for (const folder of [ram, ...ours]) mkdirSync(folder);
+    execFileSync('mount', ['-t', 'ramfs', 'ramfs', ram]);
+    server.ok('storage', 'create', 'ram', 'dir', `source=${ram}`);
+    server.ok('init', '--empty', 'hollow', '--storage', 'ram');
+    for (const folder of [...inside, ...ours]) execFileSync('mount', ['--bind', folder, folder]);
     try {
-      expect(() => server.takeover('--yes')).toThrow(
-        /backups: is a mount point.*fan bridge.*OVN.*restricted\.unheard.*Nothing was changed/s,
-      );
+      const said = await server.startTakeover(['--yes']).ended.then(() => '', String);
+      expect(said).toMatch(/fan bridge.*OVN.*restricted\.unheard.*Nothing was changed/s);
+      expect(said.match(/\S+(?=: is a mount point)/g)?.toSorted()).toEqual([...inside, ...ours].toSorted());
+      expect(said).toContain('storage pool "ram": is used by unprivileged containers, and the file system (ramfs) has no idmapped mounts');
     } finally {
-      execFileSync('umount', [mounted]);
+      execFileSync('umount', ['--lazy', ...inside, ...ours]);
+      server.ok('delete', 'hollow');
+      server.ok('storage', 'delete', 'ram');
+      execFileSync('umount', [ram]);
       server.sql("DELETE FROM networks_config WHERE key = 'bridge.mode'; DELETE FROM projects_config WHERE key = 'restricted.unheard'");
     }
   });
@@ -215,6 +227,8 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
 
   test('a virtual machine starts with its disk and the boot entries of its firmware', () => {
     server.incus('start', 'machine');
+    // Without its daemon it would keep a takeover from going back.
+    expect(() => refuseOrphans('Incus', server.incusDir)).toThrow(/ machine\b/);
     const folder = join(server.incusDir, 'storage-pools/default/virtual-machines/machine');
     for (const name of ['root.img', 'qemu.nvram'])
       expect(readFileSync(join(folder, name), 'latin1').slice(0, 30)).toContain(`${name} of the source`);

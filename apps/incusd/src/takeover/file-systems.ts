@@ -1,8 +1,9 @@
 import { existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { mountPointsBelow, readMounts, unmountFileSystem } from '@incus/drivers/host/mount.js';
 import { change, type Finding, obstacle } from './finding.js';
-import { isWithin, movedNames } from './move-files.js';
+import { isWithin } from './move-files.js';
 import type { SourceServer } from './source-server.js';
 
 /** For our database and log, the journal, and the source's log after the way back. */
@@ -31,19 +32,40 @@ export async function unmountInside(dir: string): Promise<void> {
 export const mountInTheWay = (path: string): Finding =>
   obstacle(
     path,
-    'is a mount point, which cannot be renamed',
-    'Keep the whole state directory on one file system, or move this data to a pool with a source of its own',
+    'is a mount point, which the takeover cannot move',
+    'Move its data to the file system around it, or to a pool with a source of its own, and unmount it',
   );
 
-export async function fileSystemFindings(source: SourceServer, dir: string): Promise<Finding[]> {
-  const real = realpathSync(source.dir);
+/** Servers mount something at or below these themselves, and do so again when they start. */
+const SERVER_MOUNTS = ['shmounts', 'devlxd', 'guestapi', 'machineapi', 'devices', 'run'];
+/** Their volumes are mounts. Of other pools a server mounts only the root. */
+const MOUNTED_VOLUMES: ReadonlySet<unknown> = new Set(['zfs', 'lvm', 'lvmcluster', 'ceph', 'cephfs']);
+
+/** Mounts of the operator in a state directory: the takeover would unmount them, and nothing would mount them again. */
+async function foreignMounts(dir: string, database: SourceDatabase | undefined): Promise<string[]> {
+  const pools = database?.rows('storage_pools') ?? [];
+  const isOfPool = (point: string): boolean =>
+    pools.some(({ name, driver }) => {
+      const root = join(dir, 'storage-pools', String(name));
+      return point === root || (MOUNTED_VOLUMES.has(driver) && isWithin(point, root));
+    });
+  return (await mountPointsBelow(dir)).filter(
+    (point) => point !== dir && !isOfPool(point) && !SERVER_MOUNTS.some((name) => isWithin(point, join(dir, name))),
+  );
+}
+
+/** @param databases That of the source, and ours if an Incus is set up beside it. */
+export async function fileSystemFindings(
+  source: SourceServer,
+  dir: string,
+  databases: { readonly source: SourceDatabase; readonly own: SourceDatabase | undefined },
+): Promise<Finding[]> {
+  const [real, own] = [realpathSync(source.dir), realpathSync(dir)];
   const target = await renameTarget(real, dir);
-  const mounted = await mountPointsBelow(real);
-  const moved = movedNames(real, target ?? dir).map((name) => join(real, name));
-  // The source mounts its pools itself.
-  const found = mounted
-    .filter((point) => point === join(real, 'storage-pools') || [join(real, 'disks'), ...moved].some((path) => isWithin(point, path)))
-    .map(mountInTheWay);
+  let mounted = await foreignMounts(real, databases.source);
+  // Ours may be a folder of the source's.
+  if (own !== real) mounted = [...mounted.filter((point) => !isWithin(point, target ?? own)), ...(await foreignMounts(own, databases.own))];
+  const found = [...new Set(mounted)].map(mountInTheWay);
   if (target === undefined) {
     const beside = join(await highestFolder(real), 'incus');
     const advice = `Stop Incus, run "mkdir ${beside} && mount --bind ${beside} ${dir}", and add that mount to /etc/fstab`;

@@ -1,16 +1,19 @@
+import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { arriving } from '@incus/api/device-config.js';
 import { messageOf } from '@incus/base/fault.js';
 import { Connection } from '@incus/db/store/connection.js';
 import type { View } from '@incus/db/store/store.js';
 import { viewOf } from '@incus/db/store/views.js';
+import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import { listZones } from '@incus/db/repositories/network-zones.repository.js';
 import { listProfiles } from '@incus/db/repositories/profiles.repository.js';
 import { listProjects } from '@incus/db/repositories/projects.repository.js';
-import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
 import type { Paths } from '../config/settings.js';
@@ -21,6 +24,8 @@ import { checkProjectConfig } from '../projects/project-config.js';
 import type { Drivers } from './drivers.js';
 import { mountInTheWay } from './file-systems.js';
 import { type Finding, obstacle } from './finding.js';
+import { idmapFindings } from './idmapped-pools.js';
+import { misleadingEnding } from './lvm-names.js';
 import type { SourceServer } from './source-server.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
@@ -61,9 +66,15 @@ async function poolFindings(view: View, server: SourceServer, paths: Paths, { st
       found.push(obstacle(about, messageOf(error), advice));
       continue;
     }
-    const from = join(server.dir, 'storage-pools', pool.name);
-    if (pool.config['source'] === join(paths.storagePools, pool.name) && (await isMountPoint(from))) found.push(mountInTheWay(from));
-    found.push(...volumeFindings(view, pool, await storage.require(pool.driver), nodeId));
+    const from = join(realpathSync(server.dir), 'storage-pools', pool.name);
+    const source = pool.config['source'] ?? '';
+    const isInside = source === join(paths.storagePools, pool.name);
+    if (isInside && (await isMountPoint(from))) found.push(mountInTheWay(from));
+    const driver = await storage.require(pool.driver);
+    // A source that has stopped, or is in a snap, shows nothing at the pool's own path.
+    const path = pool.driver === 'dir' && !isInside && source !== '' ? source : from;
+    found.push(...(await idmapFindings(view, { ...pool, path }, driver.version, nodeId, paths.sidecar)));
+    found.push(...volumeFindings(view, pool, driver, nodeId));
   }
   return found;
 }
@@ -82,13 +93,27 @@ const named = (noun: string, name: string, project: string): string =>
   `${noun} "${name}"${project === 'default' ? '' : ` of project "${project}"`}`;
 
 function volumeFindings(view: View, pool: Pick<PoolSpec, 'name' | 'driver'>, driver: StorageDriver, nodeId: number): Finding[] {
-  return listStorageVolumes(view, pool.name).flatMap(({ name, project, type, contentType, config, nodeId: owner = nodeId }) => {
+  return listStorageVolumes(view, pool.name).flatMap((volume) => {
+    const { name, project, type, contentType, config, nodeId: owner = nodeId } = volume;
     if (owner !== nodeId || type === 'image') return [];
     const about = named('volume', `${pool.name}/${name}`, project);
-    if (pool.driver === 'lvm' && contentType === 'block' && name.endsWith('.iso'))
-      return [obstacle(about, 'would be mistaken for a volume of type "iso"', 'Rename it on the source')];
-    // Old versions of LXD noted the size of a root disk in its volume, too.
-    return refusalOf(about, () => driver.validateVolume(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType));
+    return [
+      ...(pool.driver === 'lvm' ? lvmFindings(view, volume) : []),
+      // Old versions of LXD noted the size of a root disk in its volume, too.
+      ...refusalOf(about, () => driver.validateVolume(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType)),
+    ];
+  });
+}
+
+function lvmFindings(view: View, volume: StorageVolumeRecord): Finding[] {
+  const { id, pool, name, project, type } = volume;
+  const snapshots =
+    type === 'custom' ? listVolumeSnapshots(view, id).map((one) => one.name) : listInstanceSnapshotNames(view, project, name);
+  return [name, ...snapshots.map((snapshot) => `${name}/${snapshot}`)].flatMap((full) => {
+    const ending = misleadingEnding(volume, full);
+    if (ending === undefined) return [];
+    const about = named(full === name ? 'volume' : 'snapshot', `${pool}/${full}`, project);
+    return [obstacle(about, `ends in "${ending}", which marks a different content type on LVM`, 'Rename it on the source')];
   });
 }
 

@@ -11,7 +11,7 @@ const SOURCE_OWN =
 const MAY_BE_VOLUMES = ['images', 'backups'];
 
 /** What moves as a whole: images, backups, networks, certificates, and files of the operator. @param dir Ours, which may be in `from`. */
-export const movedNames = (from: string, dir: string): string[] =>
+const movedNames = (from: string, dir: string): string[] =>
   namesIn(from)
     .filter((name) => !SOURCE_OWN.test(name) && !POOL_FOLDERS.includes(name) && !isWithin(dir, join(from, name)))
     .filter((name) => !MAY_BE_VOLUMES.includes(name) || !leadsToVolume(join(from, name)));

@@ -7,6 +7,7 @@ import { run, runOk } from '@incus/drivers/host/process.js';
 import type { PoolSpec, SnapshotRef, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { snapshotPath, volumePath } from '@incus/drivers/storage/volume-layout.js';
 import { diskName } from '../storage/volume-names.js';
+import { change, type Finding } from './finding.js';
 
 /** A tree whose files belong to ids of the host, because the source had no idmapped mounts. */
 export interface ShiftedTree {
@@ -101,6 +102,23 @@ function rangesOf(idmap: string | null): string[] {
   return (stored ?? []).map(
     ({ Isuid, Isgid, Hostid, Nsid, Maprange }) => `${Isuid ? (Isgid ? 'b' : 'u') : 'g'}:${Hostid}:${Nsid}:${Maprange}`,
   );
+}
+
+/** Snapshots of ZFS never change: see `ZfsTrees.rewrite`. */
+export function clonedSnapshots(trees: readonly ShiftedTree[], source: SourceDatabase): Finding[] {
+  return source.all<{ name: string }>("SELECT name FROM storage_pools WHERE driver = 'zfs'").flatMap(({ name }) => {
+    const count = trees.filter(({ snapshot }) => snapshot?.pool === name).length;
+    if (count === 0) return [];
+    const snapshots = count === 1 ? '1 snapshot' : `${count} snapshots`;
+    const what = `has ${snapshots} with shifted owners. Each is replaced by a clone with new owners, and the original stays as "@kept-NAME"`;
+    return [
+      change(
+        `storage pool "${name}"`,
+        what,
+        'Clones take extra space and are not sent incrementally. Delete the snapshots that you do not need',
+      ),
+    ];
+  });
 }
 
 /** Gives all files the owners that their instances see. Safe to repeat. */

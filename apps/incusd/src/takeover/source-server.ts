@@ -3,9 +3,9 @@ import { join, resolve } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { inspectProcess } from '@incus/drivers/host/detached.js';
 import { clientOf, type DaemonPlace, runningDaemon } from './daemon-place.js';
 import { hasForeignDatabase } from './journal.js';
+import { refuseOrphans } from './orphans.js';
 
 /** A server whose place we take. */
 export interface SourceServer {
@@ -80,17 +80,6 @@ export async function findSource(own: string, lxdDir: string | undefined): Promi
     isClustered: environment?.server_clustered ?? false,
     member: environment?.server_name ?? '',
   };
-}
-
-/** Nobody could stop them cleanly. @throws Fault `precondition`: containers run without the daemon that knows them */
-export function refuseOrphans(name: string, dir: string): void {
-  const monitors = readdirSync('/proc')
-    .filter((pid) => /^\d+$/.test(pid))
-    .map((pid) => inspectProcess(Number(pid))?.argv.join(' ') ?? '')
-    .filter((command) => command.startsWith(`[lxc monitor] ${join(dir, 'containers')} `));
-  if (monitors.length === 0) return;
-  const names = monitors.map((command) => command.split(' ').at(-1)).join(', ');
-  throw new Fault('precondition', `${name} does not run, but its containers do: ${names}. Start ${name}, or stop them`);
 }
 
 /** Everything that the source has in its databases: asked through its socket, or read from what it left when it stopped. */

@@ -42,6 +42,7 @@ import {
 } from './instances-again.js';
 import type { KeptRow } from './northbound-copy.js';
 import { openPools, refuseBoundSnapshots, releasePools } from './open-pools.js';
+import { refuseOrphans } from './orphans.js';
 import {
   giveBackOverlays,
   keepOverlays,
@@ -51,10 +52,10 @@ import {
   requireOvn,
   takeOverlays,
 } from './overlay-networks.js';
-import { lookAtOwners, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
+import { clonedSnapshots, lookAtOwners, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
-import { readSource, refuseOrphans, type SourceServer, sqlOf } from './source-server.js';
+import { readSource, type SourceServer, sqlOf } from './source-server.js';
 
 /** The only server of a database that is in no cluster. */
 const ALONE_ID = 1;
@@ -103,22 +104,28 @@ export class Takeover {
     // Only root may enter it: the database has secrets.
     const folder = mkdtempSync(join(tmpdir(), 'incus-takeover-'));
     const file = join(folder, 'look.db');
+    const { paths } = this.settings;
+    const own = source.kind === 'lxd' && existsSync(paths.database) ? SourceDatabase.fromFile(paths.database) : undefined;
     try {
       const changes = convert(file, global, source, this.dir);
+      const nodeId = nodeOf(global, source);
+      const trees = shiftedTrees(global, nodeId, join(source.dir, 'storage-pools'));
       return {
         findings: [
           ...changes,
           ...lostLocalKeys(local),
-          ...(await fileSystemFindings(source, this.dir)),
+          ...(await fileSystemFindings(source, this.dir, { source: global, own })),
           ...socketUsers(source.kind),
-          ...(source.kind === 'lxd' ? ownFindings(this.settings.paths.database) : []),
+          ...(own === undefined ? [] : ownFindings(own)),
           ...(await overlayFindings(global, local)),
-          ...(await inspect(file, source, this.settings.paths, this.drivers, nodeOf(global, source))),
+          ...(await inspect(file, source, paths, this.drivers, nodeId)),
+          ...clonedSnapshots(trees, global),
         ],
         content: contentOf(global),
       };
     } finally {
       rmSync(folder, { recursive: true });
+      own?.close();
       close({ global, local });
     }
   }
@@ -429,11 +436,8 @@ async function removeKeptProgram(source: DaemonPlace | undefined): Promise<void>
 }
 
 /** A pool without volumes, as "incus admin init" makes one, is no loss. */
-function ownFindings(database: string): Finding[] {
-  if (!existsSync(database)) return [];
-  const own = SourceDatabase.fromFile(database);
+function ownFindings(own: SourceDatabase): Finding[] {
   const names = contentOf(own).filter((name) => !name.startsWith('storage pool '));
-  own.close();
   if (names.length === 0) return [];
   return [obstacle('this Incus', `is in use, and would be replaced: ${names.join(', ')}`, 'Export what you need, and delete it')];
 }
