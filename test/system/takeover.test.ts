@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -143,6 +143,8 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   afterAll(async () => {
     server?.stop();
     await ovn?.stop();
+    // A test that failed may have left immutable files.
+    spawnSync('chattr', ['-R', '-f', '-i', '-a', server.base]);
     rmSync(server.base, { recursive: true, force: true });
   });
 
@@ -265,6 +267,34 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(server.ok('exec', 'web', '--', 'stat', '-c', '%u', '/mnt/file')).toBe('0\n');
     expect(readFileSync(join(server.base, 'source.log'), 'utf8')).not.toContain('level=fatal');
   });
+
+  test('a file whose owner cannot change is found first, and the source is restored if it appears later', async () => {
+    const [file, inVolume] = [join(rootfsOf(server.dir), 'root/file'), join(server.dir, 'storage-pools/default/custom/default_data/file')];
+    // The source has idmapped mounts.
+    if (statSync(file).uid === 0) return;
+    const setFlags = (sign: string): void => {
+      execFileSync('chattr', [`${sign}i`, file]);
+      execFileSync('chattr', [`${sign}a`, inVolume]);
+    };
+    const owners = (): string => server.ok('exec', 'web', '--', 'find', '/', '/mnt', '-xdev', '-type', 'f', '!', '-user', '0');
+    const [content, before] = [server.ok(...CONTENT), owners()];
+    const late = server.startTakeover([]);
+    await until(() => late.said().includes('Proceed?'), 60_000, 'the question');
+    setFlags('+');
+    late.answer('yes');
+    const moved = file.replace(server.dir, server.incusDir);
+    const said = await late.ended.then(() => '', String);
+    expect(said).toContain('was restored. Reason: ');
+    expect(said).toContain(`Cannot change the owner of "${moved}": Operation not permitted`);
+    expect(server.ok(...CONTENT)).toBe(content);
+    expect(owners()).toBe(before);
+    expect(server.ok('exec', 'db', '--', 'stat', '-c', '%u', '/bin')).toBe('0\n');
+    const look = await server.startTakeover(['--yes']).ended.then(() => '', String);
+    setFlags('-');
+    expect(look).toContain(`"${file}": it is immutable`);
+    expect(look).toContain(`"${inVolume}": it is append-only`);
+    expect(look).toContain('Nothing was changed');
+  }, 300_000);
 
   test('killed while our daemon starts, it says what to do, and goes back', async () => {
     const content = server.ok(...CONTENT);

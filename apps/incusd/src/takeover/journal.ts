@@ -52,6 +52,10 @@ export interface TakeoverNote {
   readonly isShifted: boolean;
   /** On the way back: what the source leaves alone has its old owners again. */
   readonly isShiftedBack?: boolean;
+  /** Files that have not, in words. */
+  readonly wrongOwners?: readonly string[];
+  /** On the way back: the source can use its pools again. */
+  readonly arePoolsReleased?: boolean;
   /** Instances that ran. */
   readonly ran: readonly RunningInstance[];
   readonly isClustered: boolean;

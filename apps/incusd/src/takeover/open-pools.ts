@@ -1,12 +1,14 @@
 import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { conflict, messageOf, notFound } from '@incus/base/fault.js';
+import { conflict, Fault, messageOf, notFound } from '@incus/base/fault.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import { Connection } from '@incus/db/store/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
-import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import { groupOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/volume-layout.js';
+import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
 import type { Paths } from '../config/settings.js';
 import type { StorageDrivers } from '../storage/storage-drivers.js';
 import { refOf } from '../storage/volume-names.js';
@@ -80,13 +82,27 @@ export async function releasePools(
   nodeId: number,
   tell: (line: string) => void,
 ): Promise<void> {
-  for (const { driver, spec } of await poolsIn(file, paths, drivers, nodeId)) {
-    try {
-      await driver.releasePool(spec);
-    } catch (error) {
-      tell(`Storage pool "${spec.name}" stays mounted: ${messageOf(error)}`);
-    }
+  for (const pool of await poolsIn(file, paths, drivers, nodeId)) await releasePool(pool, tell);
+}
+
+/** @throws Fault: the pool is still ours, and the source would miss snapshots in it */
+export async function releasePool({ driver, spec }: UsablePool, tell: (line: string) => void): Promise<void> {
+  try {
+    await driver.releasePool(spec);
+  } catch (error) {
+    const problem = `Could not give storage pool "${spec.name}" back: ${messageOf(error)}`;
+    const refuse = (text: string): never => {
+      throw new Fault('internal', `${text}. Correct that, and run "lxd-to-incus --back" again`, {}, { cause: error });
+    };
+    if (await hasOurLabel(spec).catch((unknown: unknown) => refuse(`${problem}; ${messageOf(unknown)}`))) refuse(problem);
+    tell(`Storage pool "${spec.name}" stays mounted: ${messageOf(error)}`);
   }
+}
+
+/** Drivers remove their label when the source can use the pool, and unmount it after that. */
+async function hasOurLabel(spec: PoolSpec): Promise<boolean> {
+  if (spec.driver === 'zfs') return (await property(rootOf(spec), 'incus-ts:pool')) === spec.name;
+  return spec.driver === 'lvm' && (await tagsOf(groupOf(spec)))?.includes(`incus-ts:${spec.name}`) === true;
 }
 
 /** Containers mount their custom volumes themselves here, and have to get through the folders to them. */

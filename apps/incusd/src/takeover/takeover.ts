@@ -52,7 +52,7 @@ import {
   requireOvn,
   takeOverlays,
 } from './overlay-networks.js';
-import { clonedSnapshots, lookAtOwners, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
+import { clonedSnapshots, completeUnshift, ownerFindings, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
 import { readSource, type SourceServer, sqlOf } from './source-server.js';
@@ -120,6 +120,7 @@ export class Takeover {
           ...(await overlayFindings(global, local)),
           ...(await inspect(file, source, paths, this.drivers, nodeId)),
           ...clonedSnapshots(trees, global),
+          ...(await ownerFindings(trees, paths.sidecar)),
         ],
         content: contentOf(global),
       };
@@ -146,7 +147,6 @@ export class Takeover {
       ...inventory(),
     });
     try {
-      await lookAtOwners(shiftedTrees(databases.global, nodeId, join(source.dir, 'storage-pools')), this.settings.paths.sidecar);
       let plan: ClusterPlan | undefined;
       if (source.isClustered) {
         const gathered = await this.gather(source, databases.global, interrupted);
@@ -328,13 +328,14 @@ export class Takeover {
     });
     if (journal.current.steps.length > 0) await this.leavePools(journal);
     journal.undo();
-    const { shifted, ran, isClustered } = journal.current;
-    if (shifted.length > 0) writeFileSync(join(sourceDir, 'database/patch.global.sql'), unshiftedSql(nodeId), { mode: 0o600, flush: true });
+    const { shifted, ran, isClustered, wrongOwners = [] } = journal.current;
+    if (shifted.length > 0)
+      writeFileSync(join(sourceDir, 'database/patch.global.sql'), unshiftedSql(nodeId, shifted), { mode: 0o600, flush: true });
     // Only once: the source shifts the files when it starts, and would shift them twice.
     journal.change({ shifted: [] });
     const kept = journal.keepNewPools();
     if (kept !== undefined) this.tell(`Storage pools that were made since the takeover are in ${kept}`);
-    const failures: string[] = [];
+    const failures = [...wrongOwners];
     const canRun = sourceDaemon !== undefined && (await canStart(sourceDaemon));
     if (canRun) {
       if ((await runningDaemon(sourceDaemon.socket, [])) === undefined) {
@@ -401,15 +402,15 @@ export class Takeover {
 
   /** Some files may have the one kind of owners and some the other: all of them get the same before the source has them again. */
   private async finishShift(journal: TakeoverJournal): Promise<void> {
-    const { shifted, isShifted, isShiftedBack } = journal.current;
-    if (shifted.length === 0 || isShiftedBack === true) return;
+    const { shifted, isShifted, isShiftedBack, arePoolsReleased } = journal.current;
+    if (shifted.length === 0 || arePoolsReleased === true) return;
     const { paths } = this.settings;
+    // Also when the owners are done: after a reboot a pool has to be imported before it can get its snapshots back.
     const pools = await openPools(this.takenFile, paths, this.drivers.storage, journal.current.nodeId ?? ALONE_ID);
     try {
-      if (!isShifted) await unshift(shifted, paths.sidecar, pools.usable);
-      journal.change({ isShifted: true });
-      await shiftBack(shifted, paths.sidecar, pools.usable);
-      journal.change({ isShiftedBack: true });
+      if (!isShifted) journal.change({ shifted: await completeUnshift(shifted, paths.sidecar, pools.usable), isShifted: true });
+      if (isShiftedBack !== true)
+        journal.change({ wrongOwners: await shiftBack(journal.current.shifted, paths.sidecar, pools.usable), isShiftedBack: true });
     } finally {
       await pools.close();
     }
@@ -417,8 +418,10 @@ export class Takeover {
 
   /** Nothing of ours is mounted any more when the files move back. */
   private async leavePools(journal: TakeoverJournal): Promise<void> {
-    const { nodeId } = journal.current;
-    if (nodeId !== undefined) await releasePools(this.takenFile, this.settings.paths, this.drivers.storage, nodeId, this.tell);
+    const { nodeId, arePoolsReleased } = journal.current;
+    if (nodeId !== undefined && arePoolsReleased !== true)
+      await releasePools(this.takenFile, this.settings.paths, this.drivers.storage, nodeId, this.tell);
+    journal.change({ arePoolsReleased: true });
     await unmountInside(this.dir);
   }
 
