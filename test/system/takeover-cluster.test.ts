@@ -1,5 +1,7 @@
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { OvnStack } from '../fixtures/ovn-stack.js';
@@ -77,7 +79,7 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), join(base, 'image')]);
     first?.ok('image', 'import', join(base, 'image/image.tar.xz'), '--alias', 'tiny');
     members.forEach((member, at) => {
-      first?.ok('launch', 'tiny', `c${at}`, '--target', NAMES[at] ?? '');
+      first?.ok('launch', 'tiny', `c${at}`, '--target', NAMES[at] ?? '', ...(at === 2 ? ['--ephemeral'] : []));
       member.ok('exec', `c${at}`, '--', 'sh', '-c', `echo ${at} >/root/file`);
     });
   }, 600_000);
@@ -105,6 +107,34 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     expect(first.ok('list', '--format', 'csv', '--columns', 's')).toBe('RUNNING\n'.repeat(3));
   }, 300_000);
 
+  // It takes long, and does not depend on the kind of source.
+  (kind === SOURCE_KINDS[0] ? test : test.skip)(
+    'no member is done while one has restored itself, and all go back',
+    async () => {
+      const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];
+      const squatter = createServer((socket) => socket.destroy()).listen(18443, '127.0.0.3');
+      await once(squatter, 'listening');
+      const cancel = new AbortController();
+      const others = [first.startTakeover(['--yes'], cancel.signal), second.startTakeover(['--yes', '--cluster-member'], cancel.signal)];
+      const failed = third.startTakeover(['--yes', '--cluster-member']);
+      const results = Promise.all([...others, failed].map(({ ended }) => ended.then(() => 'done', String)));
+      const isWaiting = ({ said }: typeof failed): boolean => said().includes('Waiting for members "three" (not taken over yet). If');
+      await until(() => others.every(isWaiting) && failed.said().includes('on the others, too'), 60_000, 'the members to wait').finally(
+        () => {
+          cancel.abort();
+          squatter.close();
+        },
+      );
+      expect(await results).toEqual([
+        expect.stringContaining('was restored. Reason: interrupted'),
+        expect.stringContaining('was restored. Reason: interrupted'),
+        expect.stringMatching(/was restored\. Reason: .*second port: .*127\.0\.0\.3:18443/s),
+      ]);
+      await until(() => first.ok('list', '--format', 'csv', '--columns', 's') === 'RUNNING\n'.repeat(3), 60_000, 'the instances');
+    },
+    600_000,
+  );
+
   test('comes over as one, with names, groups and instances where they were', async () => {
     const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];
     const driver = first.startTakeover(['--yes']);
@@ -124,6 +154,7 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
         ? { failure_domain: 'rack2', groups: ['default', 'fast'], roles: expect.arrayContaining(['event-hub']) }
         : { groups: ['default'] },
     );
+    expect(first.incus('query', '/1.0/cluster/members?recursion=1')).not.toContain('lxd-to-incus');
     expect(second.incus('profile', 'get', 'default', 'user.text')).toBe(`${ODD_TEXT}\n`);
     // Every member has the same database, and takes changes.
     third.incus('profile', 'create', 'after');
@@ -132,9 +163,21 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     if (ovn !== undefined) await expectConnected((server, ...args) => server.incus(...args));
   }, 300_000);
 
-  test('goes back', async () => {
-    await Promise.all(members.map((member) => member.startTakeover(['--back', '--yes']).ended));
+  const goBackInTurn = async (): Promise<void> => {
+    const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];
+    const waiting = first.startTakeover(['--back']);
+    await until(() => waiting.said().includes('on the others, too'), 60_000, 'the first member to wait for a majority');
+    expect(() => third.takeover('--commit')).toThrow(/Cannot commit: members "one" .*--back/);
+    await Promise.all([waiting.ended, second.startTakeover(['--back']).ended]);
+    // It has no quorum, and an ephemeral instance.
+    await third.startTakeover(['--back']).ended;
+  };
+
+  const isInTurn = kind === SOURCE_KINDS.at(-1);
+  test(`goes back ${isInTurn ? 'one member after the other, and cannot be committed in between' : 'on all members at once'}`, async () => {
     const [first] = members as [SourceServer];
+    if (isInTurn) await goBackInTurn();
+    else await Promise.all(members.map((member) => member.startTakeover(['--back', '--yes']).ended));
     const states = (): string[] => first.ok('list', '--format', 'csv', '--columns', 'ns').trim().split('\n').toSorted();
     await until(() => states().join() === 'c0,RUNNING,c1,RUNNING,c2,RUNNING', 60_000, 'the instances');
     // No member has reset what another one knows about the owners of its files.

@@ -157,7 +157,7 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   test('a look changes nothing and says what there is', () => {
     const said = server.takeover('--dry-run');
     expect(said).toContain(`Source: ${kind.name} `);
-    expect(said).toContain(`${ovn === undefined ? 5 : 6} instances, 1 snapshot, 2 volumes, 1 image, 2 storage pools`);
+    expect(said).toContain(`${ovn === undefined ? 5 : 6} instances, 2 snapshots, 2 volumes, 1 image, 2 storage pools`);
     expect(said).not.toContain('In the way');
     expect(server.ok('exec', 'web', '--', 'cat', '/root/file')).toBe('new\n');
   });
@@ -241,7 +241,13 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     if (kind.name === 'LXD') expect(() => server.daemon()).toThrow('run: lxd-to-incus --back');
     server.incus('exec', 'web', '--', 'sh', '-c', 'echo newer >/root/file');
     server.incus('snapshot', 'create', 'web', 'late');
-    expect(() => server.takeover('--back')).toThrow('snapshot default/web/late');
+    server.incus('storage', 'volume', 'snapshot', 'create', 'default', 'data', 'late');
+    server.incus('move', 'stopped', '--storage', 'fast');
+    expect(() => server.takeover('--back')).toThrow(
+      /snapshot default\/web\/late, snapshot of volume default\/default\/data\/late.*default\/stopped \(was in pool "default", is in pool "fast"/,
+    );
+    server.incus('move', 'stopped', '--storage', 'default');
+    server.incus('storage', 'volume', 'snapshot', 'delete', 'default', 'data', 'late');
     server.incus('snapshot', 'delete', 'web', 'late');
     server.incus('rename', 'stopped', 'renamed');
     expect(() => server.takeover('--back')).toThrow('Deleted or renamed since the takeover: instance default/stopped');

@@ -62,6 +62,10 @@ export function writeMembers(taken: Connection, cluster: string, members: readon
     );
 }
 
+/** Our log has a port of its own, which the source never needed. */
+export const portAdvice = ({ members }: ClusterPlan): string =>
+  `Members have to reach each other on a second port: ${members.map(({ raftAddress }) => raftAddress).join(', ')}`;
+
 export const packDatabase = (file: string): string => gzipSync(readFileSync(file)).toString('base64');
 export const unpackDatabase = (plan: ClusterPlan, file: string): void =>
   writeFileSync(file, gunzipSync(Buffer.from(plan.database, 'base64')));

@@ -121,11 +121,18 @@ async function takeOver(takeover: Takeover, settings: Settings, options: Options
     throw new Fault('precondition', `${obstacles === 1 ? '1 thing stands' : `${obstacles} things stand`} in the way. Nothing was changed`);
   if (options.isDryRun) return;
   if (!options.isSure && !(await isAgreed())) throw new Fault('invalid', 'Nothing was changed');
-  const interrupted = new AbortController();
-  const interrupt = (): void => interrupted.abort(new Fault('unavailable', 'interrupted'));
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, interrupt);
-  await takeover.switch(source, !options.isOther, interrupted.signal);
+  await takeover.switch(source, !options.isOther, {
+    first: interruptBy('SIGINT', 'SIGTERM', 'SIGHUP'),
+    // A terminal that closes must not end the way back.
+    next: () => interruptBy('SIGINT', 'SIGTERM'),
+  });
   print('Done. "lxd-to-incus --back" restores the source, "lxd-to-incus --commit" gives that up');
+}
+
+function interruptBy(...signals: readonly NodeJS.Signals[]): AbortSignal {
+  const interrupted = new AbortController();
+  for (const signal of signals) process.on(signal, () => interrupted.abort(new Fault('unavailable', 'interrupted')));
+  return interrupted.signal;
 }
 
 function checkVersion({ kind, version, label }: SourceServer, isIgnored: boolean): void {

@@ -21,6 +21,7 @@ export interface DaemonPlace {
 const STOP_MS = 600_000;
 /** The source may start all of its instances before it is ready. */
 const START_MS = 1_800_000;
+const STARTS_MAX = 3;
 const POLL_MS = 100;
 
 export const clientOf = ({ socket }: Pick<DaemonPlace, 'socket'>): IncusClient => new IncusClient(new UnixTransport(socket));
@@ -72,7 +73,11 @@ export async function stopDaemon(place: DaemonPlace): Promise<void> {
     });
   await until(() => inspectProcess(pid) === undefined, STOP_MS, 'The daemon did not stop');
   if (place.snap !== '') await runOk(['snap', 'stop', '--disable', place.snap], { timeoutMs: STOP_MS });
-  else if (await areInstalled(place.units)) await runOk(['systemctl', 'disable', '--now', ...place.units], { timeoutMs: STOP_MS });
+  else await disableUnits(place.units);
+}
+
+export async function disableUnits(units: readonly string[]): Promise<void> {
+  if (await areInstalled(units)) await runOk(['systemctl', 'disable', '--now', ...units], { timeoutMs: STOP_MS });
 }
 
 /** Stops a daemon of ours that does not answer yet: it starts, or waits for its cluster. @param files It has one of them open. */
@@ -107,11 +112,50 @@ export async function canStart({ snap, argv: [program = ''], units }: DaemonPlac
   return snap !== '' || (program !== '' && (!isAbsolute(program) || existsSync(program))) || (await areInstalled(units));
 }
 
+interface Waiting {
+  /** Ends the wait. The daemon goes on starting. */
+  readonly interrupted?: AbortSignal | undefined;
+  /** What to check if the daemon does not become ready. */
+  readonly advice?: string | undefined;
+  readonly timeoutMs?: number;
+}
+
 /** @param output Where a process without units writes. Resolves when the daemon serves. */
-export async function startDaemon(place: DaemonPlace, output: string): Promise<void> {
+export async function startDaemon(place: DaemonPlace, output: string, waiting: Waiting = {}): Promise<void> {
+  const { interrupted, advice } = waiting;
+  try {
+    await launch(place, output, waiting);
+  } catch (error) {
+    interrupted?.throwIfAborted();
+    throw advice === undefined ? error : new Fault('unavailable', `${messageOf(error)}. ${advice}`, {}, { cause: error });
+  }
+}
+
+/** As {@link startDaemon}, and starts a daemon again that has exited. */
+export async function startPersistently(
+  place: DaemonPlace,
+  output: string,
+  tell: (line: string) => void,
+  interrupted: AbortSignal | undefined,
+): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await startDaemon(place, output, { interrupted });
+    } catch (error) {
+      // `unavailable`: it still runs, and the wait is over.
+      if (attempt === STARTS_MAX || interrupted?.aborted === true || (error instanceof Fault && error.kind === 'unavailable')) throw error;
+      tell(`The daemon exited during its start. Starting it again. Reason: ${messageOf(error).split('\n').at(-1)}`);
+    }
+  }
+}
+
+async function launch(place: DaemonPlace, output: string, waiting: Waiting): Promise<void> {
+  const { interrupted, timeoutMs = START_MS } = waiting;
+  // Service managers wait for the daemon, too.
+  const patience = { timeoutMs, ...(interrupted === undefined ? {} : { signal: interrupted }) };
   const [program, ...args] = place.argv;
-  if (place.snap !== '') await runOk(['snap', 'start', '--enable', place.snap], { timeoutMs: START_MS });
-  else if (await areInstalled(place.units)) await runOk(['systemctl', 'enable', '--now', ...place.units], { timeoutMs: START_MS });
+  if (place.snap !== '') await runOk(['snap', 'start', '--enable', place.snap], patience);
+  else if (await areInstalled(place.units)) await runOk(['systemctl', 'enable', '--now', ...place.units], patience);
   else if (program === undefined) throw new Fault('internal', 'It is unknown how the daemon was started. Start it yourself');
   else if (place.units.length > 0) await startAsUnit(place, [program, ...args]);
   else {
@@ -119,10 +163,12 @@ export async function startDaemon(place: DaemonPlace, output: string): Promise<v
     const ended = exited.then((how) => {
       throw new Fault('internal', `${program} ended (${how}): ${readFileSync(output, 'utf8').trim().slice(-2000)}`);
     });
-    await Promise.race([ended, ready(place)]);
+    const over = new AbortController();
+    const signal = AbortSignal.any([over.signal, ...(interrupted === undefined ? [] : [interrupted])]);
+    await Promise.race([ended, ready(place, { ...waiting, interrupted: signal })]).finally(() => over.abort());
     return;
   }
-  await ready(place);
+  await ready(place, waiting);
 }
 
 /** Until the next boot, under the name of the unit that is gone: its package finds it there when it is installed again. */
@@ -137,21 +183,22 @@ async function startAsUnit({ units, env }: DaemonPlace, argv: readonly string[])
 const SYSTEMD_OWN = /^(LISTEN_|NOTIFY_SOCKET$|INVOCATION_ID$|JOURNAL_STREAM$|SYSTEMD_EXEC_PID$)/;
 
 /** Resolves when the source has started the instances that it starts by itself. */
-export const autostartDone = (place: DaemonPlace): Promise<void> => ready(place, '/internal/ready');
+export const autostartDone = (place: DaemonPlace): Promise<void> => ready(place, {}, '/internal/ready');
 
 /** @param route By default one that does not wait for instances: whether they start is looked at one by one. */
-async function ready(place: DaemonPlace, route = '/1.0/projects'): Promise<void> {
+async function ready(place: DaemonPlace, { interrupted, timeoutMs = START_MS }: Waiting, route = '/1.0/projects'): Promise<void> {
   let reason = '';
   const serves = async (): Promise<boolean> => {
+    interrupted?.throwIfAborted();
     try {
-      await clientOf(place).raw('GET', route);
+      await clientOf(place).raw('GET', route, { signal: interrupted });
       return true;
     } catch (error) {
       reason = messageOf(error);
       return false;
     }
   };
-  await until(serves, START_MS, () => `The daemon did not become ready: ${reason}`);
+  await until(serves, timeoutMs, () => `The daemon did not become ready: ${reason}`);
 }
 
 export async function until(

@@ -16,6 +16,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault, faultFrom } from '@incus/base/fault.js';
+import type { Place } from './content.js';
 import type { DaemonPlace } from './daemon-place.js';
 import type { RunningInstance } from './instances-again.js';
 import type { ShiftedTree } from './shifted-owners.js';
@@ -63,6 +64,8 @@ export interface TakeoverNote {
   readonly nodeId?: number;
   /** Addresses of everything that was there, to tell what was made since. */
   readonly content: readonly string[];
+  /** To tell what has moved since. */
+  readonly places?: readonly Place[];
 }
 
 /** Folder below INCUS_DIR with the note, and with what was there before. */

@@ -8,9 +8,9 @@ import type { Settings } from '../config/settings.js';
 import { createStateTree } from '../config/state-tree.js';
 import { adoptDatabase, localConfig } from './adopt-database.js';
 import { lostLocalKeys } from './changed-keys.js';
-import { adoptPlan, type ClusterPlan, packDatabase, planMembers, unpackDatabase, writeMembers } from './cluster-plan.js';
+import { adoptPlan, type ClusterPlan, packDatabase, planMembers, portAdvice, unpackDatabase, writeMembers } from './cluster-plan.js';
 import { ClusterRound, forgetRound, type MemberReport } from './cluster-round.js';
-import { contentOf, refuseLoss } from './content.js';
+import { contentOf, placesOf, refuseLoss } from './content.js';
 import { adjustPaths, convert } from './convert.js';
 import {
   areInstalled,
@@ -18,10 +18,12 @@ import {
   canStart,
   clientOf,
   type DaemonPlace,
+  disableUnits,
   OWN_UNITS,
   ownPlace,
   runningDaemon,
   startDaemon,
+  startPersistently,
   stopDaemon,
   stopStartingDaemon,
 } from './daemon-place.js';
@@ -52,6 +54,7 @@ import {
   requireOvn,
   takeOverlays,
 } from './overlay-networks.js';
+import { awaitMembers, hasQuorum, lacksQuorum, markPending, requireAllMembers } from './own-cluster.js';
 import { clonedSnapshots, completeUnshift, ownerFindings, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
@@ -79,6 +82,13 @@ interface Gathered {
   readonly reports: ReadonlyMap<string, MemberReport>;
 }
 
+/** Signals of the operator. */
+interface Interrupts {
+  readonly first: AbortSignal;
+  /** Aborts at the first one after this call. */
+  readonly next: () => AbortSignal;
+}
+
 /** One takeover on this machine: look, switch, and back as long as it is not committed. */
 export class Takeover {
   constructor(
@@ -96,6 +106,10 @@ export class Takeover {
   /** What the source had, as our first database. */
   private get takenFile(): string {
     return join(takeoverFolder(this.dir), 'taken.db');
+  }
+
+  private get sourceOutput(): string {
+    return join(takeoverFolder(this.dir), 'source.out');
   }
 
   /** Changes nothing. */
@@ -132,10 +146,14 @@ export class Takeover {
   }
 
   /** Any failure restores the source. @param isDriver In a cluster: this member makes the plan for all of them. */
-  async switch(source: SourceServer, isDriver: boolean, interrupted: AbortSignal): Promise<void> {
+  async switch(source: SourceServer, isDriver: boolean, { first: interrupted, next }: Interrupts): Promise<void> {
     let databases = await readSource(source);
     const nodeId = nodeOf(databases.global, source);
-    const inventory = () => ({ ran: ranBefore(databases.global, nodeId), content: contentOf(databases.global) });
+    const inventory = () => ({
+      ran: ranBefore(databases.global, nodeId),
+      content: contentOf(databases.global),
+      places: placesOf(databases.global),
+    });
     const ownDaemon = source.kind === 'lxd' ? await runningDaemon(this.settings.paths.socket, OWN_UNITS) : undefined;
     const journal = TakeoverJournal.begin(this.dir, {
       source: source.label,
@@ -160,7 +178,7 @@ export class Takeover {
       await this.carryOut(source, journal, databases, plan, interrupted);
     } catch (error) {
       this.tell(`The takeover failed: ${messageOf(error)}`);
-      await this.back({ isForced: true });
+      await this.back({ isForced: true }, next);
       throw new Fault(
         'internal',
         `Nothing was taken over; ${source.label} was restored. Reason: ${messageOf(error)}`,
@@ -228,6 +246,7 @@ export class Takeover {
       for (const { from, to } of reports.values()) adjustPaths(taken, from, to);
       for (const { nodeId } of members) markRunning(taken, ranBefore(global, nodeId));
       writeMembers(taken, cluster, members);
+      markPending(taken);
       keepAddresses(taken, source, overlays);
     });
     return { cluster, members, database: packDatabase(file) };
@@ -303,17 +322,21 @@ export class Takeover {
     step('Starting Incus and the instances that ran');
     journal.change({ stage: 'starting' });
     const own = ownDaemon ?? this.ownPlace();
-    await startDaemon(own, join(takeoverFolder(this.dir), 'daemon.out'));
+    const advice = plan && portAdvice(plan);
+    if (advice !== undefined) this.tell(`Waiting for a majority of the members. ${advice}`);
+    await startDaemon(own, join(takeoverFolder(this.dir), 'daemon.out'), { interrupted, advice });
     await requireNetworksAndPools(clientOf(own));
     await awaitInstances(clientOf(own), ran, interrupted);
+    if (plan !== undefined) await awaitMembers(own, nodeId, this.tell, interrupted);
     journal.change({ stage: 'taken' });
   }
 
   /**
    * Restores the source as it was. Continues where an earlier call was interrupted.
+   * @param nextInterrupt Where signals do not end the process: ends the wait for the other members.
    * @throws Fault `conflict`: there is something that the source never had, which would be lost to it
    */
-  async back({ isForced }: { readonly isForced: boolean }): Promise<void> {
+  async back({ isForced }: { readonly isForced: boolean }, nextInterrupt?: Interrupts['next']): Promise<void> {
     const journal = this.journal();
     const { stage, sourceDaemon, ownDaemon, source, sourceDir, nodeId = ALONE_ID } = journal.current;
     if (stage === 'starting' || stage === 'taken') await this.stopOwnDaemon(journal, isForced);
@@ -339,8 +362,8 @@ export class Takeover {
     const canRun = sourceDaemon !== undefined && (await canStart(sourceDaemon));
     if (canRun) {
       if ((await runningDaemon(sourceDaemon.socket, [])) === undefined) {
-        if (isClustered) this.tell('Waiting until a majority of the members is restored. Run "lxd-to-incus --back" on the others, too');
-        await startDaemon(sourceDaemon, join(takeoverFolder(this.dir), 'source.out'));
+        if (isClustered) await this.startSourceMember(source, sourceDaemon, nextInterrupt?.());
+        else await startDaemon(sourceDaemon, this.sourceOutput);
       }
       if (isClustered) await forgetRound(sqlOf(sourceDaemon, 'global'));
       await autostartDone(sourceDaemon);
@@ -355,23 +378,37 @@ export class Takeover {
     if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
   }
 
+  /** A member exits if its cluster loses the leader during its start, as when the other members are still being taken over. */
+  private async startSourceMember(source: string, daemon: DaemonPlace, interrupted: AbortSignal | undefined): Promise<void> {
+    this.tell('Waiting until a majority of the members is restored. Run "lxd-to-incus --back" on the others, too');
+    await startPersistently(daemon, this.sourceOutput, this.tell, interrupted).catch((error: unknown) => {
+      const message = `${source} is restored, but not ready: ${messageOf(error)}. Run "lxd-to-incus --back" again`;
+      throw new Fault('unavailable', message, {}, { cause: error });
+    });
+  }
+
   private async stopOwnDaemon(journal: TakeoverJournal, isForced: boolean): Promise<void> {
     const { paths } = this.settings;
-    const { stage, content, ran, nodeId = ALONE_ID } = journal.current;
+    const { stage, ran, nodeId = ALONE_ID } = journal.current;
     const own = await runningDaemon(paths.socket, OWN_UNITS);
+    // The other members may have gone back already.
+    const canChange = own !== undefined && (await hasQuorum(own));
     if (!isForced && (own !== undefined || stage === 'taken')) {
-      await refuseLoss(own, paths.database, content);
+      refuseLoss(paths.database, journal.current);
       await refuseBoundSnapshots(this.takenFile, paths, this.drivers.storage, nodeId);
     }
     // Fails on a full disk, while the instances still run.
     journal.change({});
     this.tell('Stopping Incus and its instances');
-    if (own === undefined) await stopStartingDaemon([paths.localDatabase, join(takeoverFolder(this.dir), 'daemon.out')]);
-    else {
-      for (const instance of ran)
+    if (own === undefined) {
+      await stopStartingDaemon([paths.localDatabase, join(takeoverFolder(this.dir), 'daemon.out')]);
+      await disableUnits((journal.current.ownDaemon ?? this.ownPlace()).units);
+    } else {
+      // Without a quorum the daemon cannot delete an ephemeral instance either.
+      for (const instance of canChange ? ran : [])
         await setEphemeral(clientOf(own), instance, false).catch((error: unknown) => {
           const fault = faultFrom(`Could not keep the ephemeral instance "${instance.name}"`, error);
-          if (!isForced) throw fault;
+          if (!isForced && !lacksQuorum(error)) throw fault;
           this.tell(fault.message);
         });
       await stopDaemon(own);
@@ -382,8 +419,9 @@ export class Takeover {
   /** Gives up the way back. */
   async commit(): Promise<void> {
     const journal = this.journal();
-    const { stage, sourceDir, sourceDaemon } = journal.current;
+    const { stage, sourceDir, sourceDaemon, isClustered } = journal.current;
     if (stage !== 'taken') throw new Fault('precondition', 'The takeover is not complete. Run "lxd-to-incus --back" first');
+    if (isClustered) await requireAllMembers(await runningDaemon(this.settings.paths.socket, OWN_UNITS));
     journal.end();
     await removeKeptProgram(sourceDaemon);
     this.tell('The takeover is final');
