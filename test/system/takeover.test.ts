@@ -302,11 +302,22 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(look).toContain('Nothing was changed');
   }, 300_000);
 
-  test('killed while our daemon starts, it says what to do, and goes back', async () => {
+  const killAndGoBack = async (isTime: (said: string) => boolean): Promise<void> => {
     const content = server.ok(...CONTENT);
-    await server.killTakeover(() => existsSync(join(server.incusDir, 'takeover/daemon.out')));
+    await server.killTakeover(isTime);
     expect(() => server.takeover('--yes')).toThrow('Run "lxd-to-incus --back" first');
     server.takeover('--back');
     expect(server.ok(...CONTENT)).toBe(content);
+  };
+
+  test('killed while our daemon starts, it says what to do, and goes back', async () => {
+    await killAndGoBack(() => existsSync(join(server.incusDir, 'takeover/daemon.out')));
   }, 300_000);
+
+  // For one source, to save time: LXD has shifted owners, and so all steps.
+  for (const step of kind.name === 'LXD' ? ['Stopping', 'Moving', 'Writing', 'Giving'] : [])
+    test(`killed at "${step}", it says what to do, and goes back`, async () => {
+      if (step === 'Giving' && statSync(join(rootfsOf(server.dir), 'root/file')).uid === 0) return;
+      await killAndGoBack((said) => said.includes(`\n${step} `));
+    }, 300_000);
 });
