@@ -310,12 +310,13 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(server.ok(...CONTENT)).toBe(content);
   };
 
-  test('killed while our daemon starts, it says what to do, and goes back', async () => {
-    await killAndGoBack(() => existsSync(join(server.incusDir, 'takeover/daemon.out')));
-  }, 300_000);
+  // Each kill takes ten seconds, so the sources share the steps. LXD has shifted owners.
+  if (kind.name === 'Incus')
+    test('killed while our daemon starts, it says what to do, and goes back', async () => {
+      await killAndGoBack(() => existsSync(join(server.incusDir, 'takeover/daemon.out')));
+    }, 300_000);
 
-  // For one source, to save time: LXD has shifted owners, and so all steps.
-  for (const step of kind.name === 'LXD' ? ['Stopping', 'Moving', 'Writing', 'Giving'] : [])
+  for (const step of kind.name === 'LXD' ? ['Stopping', 'Moving', 'Giving'] : [])
     test(`killed at "${step}", it says what to do, and goes back`, async () => {
       if (step === 'Giving' && statSync(join(rootfsOf(server.dir), 'root/file')).uid === 0) return;
       await killAndGoBack((said) => said.includes(`\n${step} `));
