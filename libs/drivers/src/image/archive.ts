@@ -95,6 +95,8 @@ interface ArchiveOptions {
   readonly signal?: AbortSignal;
   /** Gets the content of files, one after the other. Undefined: they are written into the directory. */
   readonly take?: (content: AsyncIterable<Buffer>) => Promise<void>;
+  /** Gets the content of each file that is stored without holes. GNU tar does not see these files. */
+  readonly takePlain?: (content: AsyncIterable<Buffer>) => Promise<void>;
 }
 
 /** Unpacks an archive, or what is selected of it, into a directory. See {@link unpackImage}. */
@@ -131,7 +133,7 @@ export async function unpackArchive(
       const selected = options.select === undefined ? entry : options.select(entry);
       return selected === undefined ? [] : policy.admit(selected, area);
     };
-    await refilter(new TarReader(archive.tar), tar, admit, () => options.onProgress(archive.packedBytesRead()));
+    await refilter(new TarReader(archive.tar), tar, admit, () => options.onProgress(archive.packedBytesRead()), options.takePlain);
     await archive.finish();
     await settled(tar, said);
     await taking;
@@ -170,16 +172,25 @@ function lastWords(program: RunningProcess): () => string {
   return () => said.trim().slice(0, SAID_BYTES_MAX);
 }
 
+async function* bodyOf(reader: TarReader): AsyncGenerator<Buffer> {
+  for (let chunk = await reader.readBody(); chunk.length > 0; chunk = await reader.readBody()) yield chunk;
+}
+
 /** Judges and rewrites the whole archive. The data of files goes through untouched. */
 async function refilter(
   reader: TarReader,
   tar: RunningProcess,
   admit: (entry: TarEntry) => readonly TarEntry[],
   progressed: () => void,
+  takePlain: ArchiveOptions['takePlain'],
 ): Promise<void> {
   const writer = new GatheringWriter(tar.stdin);
   for (let entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
     const admitted = admit(entry);
+    if (takePlain !== undefined && admitted.length > 0 && entry.kind === 'file' && entry.sparse === undefined) {
+      await takePlain(bodyOf(reader));
+      continue;
+    }
     for (const one of admitted) await writer.write(encodeEntry(one));
     if (admitted.length === 0) continue;
     for (let chunk = await reader.readBody(); chunk.length > 0; chunk = await reader.readBody()) await writer.write(chunk);

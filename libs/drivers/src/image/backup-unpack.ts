@@ -127,6 +127,8 @@ export async function unpackBackupDisk(file: string, entry: string, disk: Volume
     {
       select,
       onProgress: (read) => options.onProgress?.(read),
+      // Stock servers store a disk with all its zeros, which tar would write.
+      takePlain: (content) => fillDisk(disk, inOrder(content), { bytesExpected: bytes, bytesMax: bytes }),
       ...(disk.file === undefined ? { take: (content) => writeDisk(disk, content, () => bytes) } : {}),
       ...(options.signal === undefined ? {} : { signal: options.signal }),
     },

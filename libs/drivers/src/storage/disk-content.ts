@@ -16,7 +16,8 @@ const NOTHING = Buffer.alloc(READ_BYTES);
 /** Where nobody knows how large a disk will be, it is made so large, and grows to twice its size as often as needed. */
 const FIRST_BYTES = 64 * 1024 ** 2;
 
-const isEmpty = (chunk: Buffer): boolean => chunk.length <= NOTHING.length && chunk.equals(NOTHING.subarray(0, chunk.length));
+/** @param chunk At most {@link READ_BYTES}. */
+const isEmpty = (chunk: Buffer): boolean => chunk.equals(NOTHING.subarray(0, chunk.length));
 
 export async function* allPieces(disk: FileHandle, from = 0, to = Number.MAX_SAFE_INTEGER): AsyncGenerator<Piece> {
   for (let at = from; at < to; ) {
@@ -62,7 +63,11 @@ export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, o
       const end = at + data.length;
       if (end > bytesMax) throw invalid('The source sends more than it said the disk holds');
       if (end > room) await disk.fit((room = Math.max(end, Math.min(room * 2, bytesMax))));
-      if (!isEmpty(data)) await writeAt(handle, data, at);
+      // Senders choose the size of their pieces.
+      for (let from = 0; from < data.length; from += READ_BYTES) {
+        const part = data.subarray(from, from + READ_BYTES);
+        if (!isEmpty(part)) await writeAt(handle, part, at + from);
+      }
       size = Math.max(size, end);
       onProgress?.(size);
     }
