@@ -13,7 +13,7 @@ import { removeTree } from './tree-removal.js';
 import type { FileTrees, Trees } from './trees.js';
 import { requireUnchanged } from './volume-config.js';
 import { isDisk, stateBytesOf } from './volume-content.js';
-import { disksOf, FORMER, sourcePath } from './volume-layout.js';
+import { disksOf, FORMER, inSnapshots, sourcePath } from './volume-layout.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
 export interface DiskTrees extends FileTrees {
@@ -206,7 +206,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
    */
   async arrange(files: ReadonlyMap<string, Mountable | undefined>, disks: readonly string[]): Promise<boolean> {
     await arrangeDiskPlaces(disksOf(this.pool), disks);
-    for (const place of disks) if (!place.includes('-snapshots/')) await this.disks.reach(place);
+    for (const place of disks) if (!inSnapshots(this.pool, place)) await this.disks.reach(place);
     await arrangePlaces(this.pool, new Map([...files, ...emptyPlaces(this.pool, disks)]));
     return this.finishSteps();
   }
@@ -251,7 +251,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   /** What a machine that runs has written may be on its way. */
   async flush(path: string): Promise<void> {
     const link = join(this.placeOf(path), DEVICE_LINK);
-    if (path.includes('-snapshots/') || !existsSync(link)) return;
+    if (inSnapshots(this.pool, path) || !existsSync(link)) return;
     const handle = await open(link, 'r');
     try {
       await handle.datasync();

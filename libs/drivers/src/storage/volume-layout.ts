@@ -66,6 +66,9 @@ export function storedAt(pool: PoolSpec, path: string): VolumeSpec | undefined {
   return type === undefined || diskName === undefined ? undefined : pool.storedVolume?.({ type, diskName });
 }
 
+/** Whether a path is a snapshot, or the folder of a volume's snapshots. The name of the pool may end in `-snapshots`, too. */
+export const inSnapshots = (pool: PoolSpec, path: string): boolean => path.includes('-snapshots/', pool.path.length);
+
 /** As the contract says it, but where in the pool, not where on the host. */
 export const alreadyThere = (what: 'Volume' | 'Snapshot', pool: PoolSpec, path: string): Fault =>
   conflict(`${what} path "${relative(pool.path, path)}" already exists`);

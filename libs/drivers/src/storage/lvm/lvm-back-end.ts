@@ -15,7 +15,7 @@ import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js'
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import { requireUnchanged, type Rules } from '../volume-config.js';
-import { disksOf, makeFolders, STAGING } from '../volume-layout.js';
+import { disksOf, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
 import { FILE_SYSTEM_RULES } from '../file-systems.js';
 import {
   deviceOf,
@@ -139,7 +139,7 @@ export class LvmBackEnd implements TreeBackEnd {
         await unmountPlace(path);
         await lvm('lvremove', '--force', `${groupOf(pool)}/${name}`);
       } else if (place !== undefined) diskPlaces.push(place);
-      else if (path.includes('-snapshots/')) places.set(path, undefined);
+      else if (inSnapshots(pool, path)) places.set(path, undefined);
       else {
         const device = deviceOf(pool, path);
         places.set(path, { isMountedAs: (entry) => isActive(device) && entry.device === numberOf(device), mount: () => files.reach(path) });

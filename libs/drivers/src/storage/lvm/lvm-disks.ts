@@ -5,7 +5,7 @@ import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
 import { copyDisk } from '../disk-content.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
 import type { VolumeSpec } from '../driver.js';
-import { storedAt } from '../volume-layout.js';
+import { inSnapshots, storedAt } from '../volume-layout.js';
 import { deviceOf, isActive, isThin, lvm, STRIPE_KEYS, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
 
@@ -31,7 +31,7 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
   }
 
   async usedBytes(path: string): Promise<number | undefined> {
-    if (path.includes('-snapshots/')) return undefined;
+    if (inSnapshots(this.pool, path)) return undefined;
     return isThin(this.pool) ? (await thinSpace(this.nameOf(path))).used : bytesOf(deviceOf(this.pool, path));
   }
 

@@ -26,7 +26,7 @@ import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
 import type { FileTrees } from '../trees.js';
 import { requireUnchanged } from '../volume-config.js';
-import { type PlacedPool, sourcePath, STAGING, storedAt } from '../volume-layout.js';
+import { inSnapshots, type PlacedPool, sourcePath, STAGING, storedAt } from '../volume-layout.js';
 import {
   deviceOf,
   groupOf,
@@ -120,7 +120,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   /** A snapshot can only be read from now on. An image stays as it is: after a power cut its journal has to be played back. */
   async seal(path: string): Promise<void> {
-    if (path.includes('-snapshots/')) await this.permit(path, 'r');
+    if (inSnapshots(this.pool, path)) await this.permit(path, 'r');
   }
 
   async rewrite(path: string, work: (path: string) => Promise<void>): Promise<void> {
@@ -141,7 +141,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     try {
       await mount();
     } catch (error) {
-      if (!path.includes('-snapshots/') || (await typeOf(device)) !== 'btrfs') throw error;
+      if (!inSnapshots(this.pool, path) || (await typeOf(device)) !== 'btrfs') throw error;
       // The snapshot still has the UUID of its volume, and btrfs refuses to mount both.
       await this.permit(path, 'rw');
       await renumber(device);
@@ -167,7 +167,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     }
     rmdirSync(from);
     makePlace(to);
-    if (!to.includes('-snapshots/')) await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
+    if (!inSnapshots(this.pool, to)) await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
   }
 
   async discard(path: string): Promise<void> {
@@ -204,7 +204,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   /** LVM does not count shared blocks: this is what the file system uses. */
   async exclusiveBytes(path: string): Promise<number | undefined> {
-    return path.includes('-snapshots/') ? undefined : usedBytesAt(path);
+    return inSnapshots(this.pool, path) ? undefined : usedBytesAt(path);
   }
 
   protected async permit(path: string, permission: 'r' | 'rw'): Promise<void> {
@@ -259,7 +259,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     // Device mapper flushes the other file systems itself.
     if ((await mountedType(from)) === 'btrfs') await this.sync(from);
     // Snapshots are activated when they are read.
-    const skip = path.includes('-snapshots/') ? 'y' : 'n';
+    const skip = inSnapshots(this.pool, path) ? 'y' : 'n';
     await lvm('lvcreate', '--snapshot', '--setactivationskip', skip, '--name', volumeNameOf(this.pool, path), this.nameOf(from));
   }
 

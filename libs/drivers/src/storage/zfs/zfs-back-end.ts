@@ -27,7 +27,7 @@ import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js'
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import { requireUnchanged, type Rules } from '../volume-config.js';
-import { disksOf, FOLDERS, makeFolders, STAGING } from '../volume-layout.js';
+import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
@@ -250,7 +250,7 @@ function filePlaces(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees):
   for (const { name, isZvol } of found) {
     const path = pathOf(pool, name);
     if (path === undefined) continue;
-    const isSnapshot = path.includes('-snapshots/');
+    const isSnapshot = inSnapshots(pool, path);
     const isMountedAs: Mountable['isMountedAs'] = ({ source, device }) =>
       isZvol ? existsSync(deviceOf(name)) && device === numberOf(deviceOf(name)) : source === name;
     places.set(path, isSnapshot ? undefined : { isMountedAs, mount: () => trees.mount(path) });

@@ -6,6 +6,7 @@ import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
 import type { VolumeSpec } from '../driver.js';
 import { makePlace } from '../mounted-places.js';
+import { inSnapshots } from '../volume-layout.js';
 import { property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, resizeZvol, roundedSize, showZvol } from './zvols.js';
@@ -48,7 +49,7 @@ export class ZfsDisks extends ZfsTrees implements DiskTrees {
 
   override async hide(path: string): Promise<void> {
     for (const place of unlinkDevices(path)) {
-      if (!place.includes('-snapshots/')) continue;
+      if (!inSnapshots(this.pool, place)) continue;
       const [dataset = '', snapshot] = this.find(place).split('@');
       // What can be seen is looked at by the host, and is in use as long. Hidden are all snapshots of a disk or none, and the device
       // of a hidden one may become that of another disk.

@@ -16,7 +16,7 @@ import {
 } from '../file-systems.js';
 import { isMountPoint, makePlace } from '../mounted-places.js';
 import { isDisk } from '../volume-content.js';
-import { stagingPath, storedAt } from '../volume-layout.js';
+import { inSnapshots, stagingPath, storedAt } from '../volume-layout.js';
 import { CONTENT_TYPE, type Dataset, datasetPart, property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, resizeZvol, roundedSize, showZvol } from './zvols.js';
@@ -102,7 +102,7 @@ export class ZfsFiles extends ZfsTrees {
   override async mountDataset(name: string, path: string, volume = storedAt(this.pool, path)): Promise<void> {
     if (!(await this.isZvol(name))) return super.mountDataset(name, path);
     makePlace(path);
-    const isSealed = name.includes('@') || (path.includes('-snapshots/') && (await property(name, 'readonly')) === 'on');
+    const isSealed = name.includes('@') || (inSnapshots(this.pool, path) && (await property(name, 'readonly')) === 'on');
     if (!isSealed) return mountDevice(await showZvol(name), path, mountOptionsOf(this.pool, volume));
     await this.hide(path);
     const view = this.datasetOf(stagingPath(this.pool, 'view'));
@@ -129,7 +129,7 @@ export class ZfsFiles extends ZfsTrees {
 
   /** Freezing empties the journal. One process also thaws, so that a crash of the daemon leaves nothing frozen. */
   protected override async flush(path: string): Promise<void> {
-    if (path.includes('-snapshots/') || !(await this.isZvol(this.find(path))) || !(await isMountPoint(path))) return;
+    if (inSnapshots(this.pool, path) || !(await this.isZvol(this.find(path))) || !(await isMountPoint(path))) return;
     await runOk(['flock', this.pool.path, 'sh', '-c', 'fsfreeze --freeze "$0" && fsfreeze --unfreeze "$0"', path], { timeoutMs: FLUSH_MS });
   }
 

@@ -6,7 +6,7 @@ import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { mountOptionsOf, remountDevice } from '../file-systems.js';
 import type { TreeLimits } from '../tree.driver.js';
 import { isChanged, requireUnchanged, settingOf, tooSmall } from '../volume-config.js';
-import { storedAt } from '../volume-layout.js';
+import { inSnapshots, storedAt } from '../volume-layout.js';
 import { property, zfs } from './datasets.js';
 import { isBlockMode, type ZfsFiles } from './zfs-files.js';
 
@@ -55,7 +55,7 @@ export class ZfsLimits implements TreeLimits {
   }
 
   async exclusiveBytes(path: string): Promise<number | undefined> {
-    const isWithoutSnapshots = !path.includes('-snapshots/') && this.isSet('zfs.use_refquota', storedAt(this.pool, path));
+    const isWithoutSnapshots = !inSnapshots(this.pool, path) && this.isSet('zfs.use_refquota', storedAt(this.pool, path));
     return Number(await property(this.trees.find(path), isWithoutSnapshots ? 'referenced' : 'used'));
   }
 

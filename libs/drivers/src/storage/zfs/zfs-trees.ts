@@ -13,7 +13,7 @@ import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
 import type { FileTrees } from '../trees.js';
 import { settingOf } from '../volume-config.js';
-import { FOLDERS, FORMER, type PlacedPool, sourcePath, storedAt } from '../volume-layout.js';
+import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
@@ -65,7 +65,7 @@ export class ZfsTrees implements FileTrees {
     for (const { name, isZoned } of datasets) {
       this.hasDelegated ||= isZoned;
       const path = pathOf(this.pool, name);
-      if (path?.includes('-snapshots/') === true && !name.includes('@')) this.own.add(path);
+      if (path !== undefined && inSnapshots(this.pool, path) && !name.includes('@')) this.own.add(path);
       this.hasBuried ||= isBuried(this.pool, datasetPart(name));
     }
   }
@@ -251,7 +251,8 @@ export class ZfsTrees implements FileTrees {
     const kept = keptAs(this.pool, path);
     if (kept.kind === 'tree') return kept.dataset;
     if (kept.kind === 'snapshots' || this.own.has(path)) return kept.own;
-    return existsSync(this.formerOf(dirname(path).replace('-snapshots/', '/'))) ? kept.former : kept.native;
+    const volume = join(dirname(dirname(path)).replace(/-snapshots$/, ''), basename(dirname(path)));
+    return existsSync(this.formerOf(volume)) ? kept.former : kept.native;
   }
 
   /** Where the former content of a volume waits for the end of a restore. */
