@@ -19,6 +19,7 @@ const mountOf = async (bed: Bed, volume: VolumeSpec): Promise<MountEntry> =>
 export const KEY_CASES: readonly Case[] = [
   { name: 'keys: volumes keep their file system and mount options', kinds: ['zfs', 'lvm'], run: fileSystems },
   { name: 'keys: quotas, reservations and block sizes', kinds: ['zfs'], run: datasetKeys },
+  { name: 'keys: disks and volumes in block mode reserve their size', kinds: ['zfs'], run: zvolReservations },
   { name: 'keys: mirrors, and copies that are no clones', kinds: ['zfs'], run: zfsPoolKeys },
   { name: 'keys: volume groups and thin pools are renamed', kinds: ['lvm'], run: renames },
   { name: 'keys: stripes, and a volume group that others use', kinds: ['lvm'], run: sharedGroup },
@@ -74,6 +75,29 @@ async function datasetKeys(bed: Bed): Promise<void> {
   await bed.driver.deleteImage(bed.pool, bed.place.image.fingerprint);
 }
 
+async function zvolReservations(bed: Bed): Promise<void> {
+  const config = { size: '16MiB', 'zfs.reserve_space': 'true' };
+  const volumes: readonly VolumeSpec[] = [
+    { type: 'custom', diskName: 'default_d', content: 'block', config },
+    { type: 'custom', diskName: 'default_b', config: { ...config, 'zfs.block_mode': 'true' } },
+  ];
+  for (const volume of volumes) {
+    const reserved = ({ diskName } = volume): number => Number(zfsGet('refreservation', `${bed.pool.name}/custom/${diskName}`)[0]);
+    await bed.make(volume);
+    assert.ok(reserved() >= 16 * MIB);
+    const copy = { ...volume, diskName: `${volume.diskName}2` };
+    await bed.driver.createVolumeFromCopy(bed.pool, copy, { pool: bed.pool, from: volume }, never);
+    assert.ok(reserved(copy) >= 16 * MIB);
+    await bed.driver.setSize(bed.pool, { ...volume, config: { ...volume.config, size: '32MiB' } });
+    assert.ok(reserved() >= 32 * MIB);
+    await bed.set(copy, { 'zfs.reserve_space': 'false' });
+    assert.equal(reserved(copy), 0);
+    // It is kept for its clone, without a reservation.
+    await bed.removeVolume(volume);
+    assert.doesNotMatch(ask('zfs', 'list', '-Hpr', '-o', 'refreservation', bed.pool.name), /[1-9]/);
+  }
+}
+
 async function zfsPoolKeys(bed: Bed): Promise<void> {
   await bed.withDisks(2, async (devices) => {
     const other = await Bed.make(bed.kind, bed.place, 'mirrored', { source: `mirror=${devices.join(',')}`, size: '' });
@@ -120,6 +144,11 @@ async function sharedGroup(bed: Bed): Promise<void> {
     ask('lvcreate', '--name', 'foreign', '--thin', '--virtualsize', '8m', 'shared/IncusThinPool');
     await other.remove();
     assert.deepEqual(report('lv_name', 'shared/foreign'), ['foreign']);
+    // As on stock servers, an existing thin pool keeps the size of its metadata.
+    const before = report('lv_metadata_size', 'shared/IncusThinPool');
+    const keys = { source: 'shared', size: '', 'lvm.vg.force_reuse': 'true', 'lvm.thinpool_metadata_size': '12MiB' };
+    await (await Bed.make(bed.kind, bed.place, 'existing', keys)).remove();
+    assert.deepEqual(report('lv_metadata_size', 'shared/IncusThinPool'), before);
     const thick = { source: 'shared', size: '', 'lvm.use_thinpool': 'false' };
     const reused = await Bed.make(bed.kind, bed.place, 'reused', { ...thick, 'lvm.vg.force_reuse': 'true' });
     await reused.custom('default_v', { size: '16MiB', 'lvm.stripes': '2' });

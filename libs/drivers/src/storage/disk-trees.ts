@@ -21,6 +21,8 @@ export interface DiskTrees extends FileTrees {
   readonly fixedKeys: readonly string[];
   /** Makes a disk, or gives it another size, rounded up to what the pool can do. @param volume What it will be, where that is known. */
   resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void>;
+  /** Applies the volume's keys other than its size. @param before Undefined for a new disk. */
+  configureDisk?(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void>;
   /** What would be free if the disk were removed; undefined when nobody counts. */
   usedBytes(path: string): Promise<number | undefined>;
 }
@@ -94,6 +96,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
 
   async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
     if (this.hasDisk(path) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
+    if (this.hasDisk(path)) await this.disks.configureDisk?.(this.placeOf(path), volume, before);
     if (!this.isBare(path)) await this.limits.configure?.(path, volume, before);
   }
 
@@ -155,6 +158,8 @@ export class TreesWithDisks implements Trees, TreeLimits {
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     this.planned.delete(from);
     if (!this.hasDisk(from)) return this.files.move(from, to, volume);
+    // The disk of a new volume may be younger than its limits.
+    if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
     await this.noted({ from, to }, async () => {
       const isBare = this.isBare(from);
       await this.disks.move(this.placeOf(from), this.placeOf(to));

@@ -27,7 +27,7 @@ export const VOLUME_TEXTS: KeyTexts = {
   'zfs.delegate': ['Lets unprivileged containers manage the dataset with `zfs`. Needs ZFS 2.2.', '`false`'],
   // Any snapshot can be restored, and none has to go for that.
   'zfs.remove_snapshots': undefined,
-  'zfs.reserve_space': ['Keeps the size of a dataset free for it.', '`false`'],
+  'zfs.reserve_space': ['Reserves the size of the volume in the pool.', '`false`'],
   'zfs.use_refquota': ['Snapshots do not count towards the size.', '`false`'],
 };
 
@@ -36,7 +36,7 @@ export const POOL_TEXTS: KeyTexts = {
   'btrfs.mount_options': ['Options with which the file system is mounted.', '`user_subvol_rm_allowed`'],
   'dir.shared': ['Declares that all members of the cluster share the folder, as on CephFS.', '`false`'],
   'lvm.metadata_size': ['Size of the metadata area of a new physical volume.', 'chosen by LVM'],
-  'lvm.thinpool_metadata_size': ['Size of the metadata of the thin pool.', 'chosen by LVM'],
+  'lvm.thinpool_metadata_size': ['Size of the metadata of a new thin pool. An existing thin pool keeps its size.', 'chosen by LVM'],
   'lvm.thinpool_name': ['Name of the thin pool.', '`IncusThinPool`'],
   'lvm.use_thinpool': ['Keeps volumes in a thin pool, where copies are made at once.', '`true`'],
   'lvm.vg.force_reuse': ['Uses a volume group that holds something else, too.', '`false`'],

@@ -51,7 +51,7 @@ export async function receiveStreams(pool: ZfsPool, restores: TreeSnapshots, vol
     if (isDisk(volume) && (await diskBytesIn(staged)) > (plan.diskBytesMax ?? Infinity))
       throw invalid('The disk is larger than the source announced');
     if (volume.type !== 'custom' || isBareDisk) closeVolume(staged, volume);
-    if (!isBareDisk) await limitTo(pool, staged, volume);
+    await (isBareDisk ? trees.configure(staged, volume) : limitTo(pool, staged, volume));
     await (plan.refresh ? restores.swap(spec, volume, staged) : trees.move(staged, target, volume));
   } catch (error) {
     await trees.discard(staged);

@@ -9,7 +9,7 @@ import { makePlace } from '../mounted-places.js';
 import { inSnapshots } from '../volume-layout.js';
 import { property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
-import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, resizeZvol, roundedSize, showZvol } from './zvols.js';
+import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, reserveZvol, resizeZvol, roundedSize, showZvol } from './zvols.js';
 
 /** Disks of one pool as ZFS volumes. Snapshots, clones and restores are those of datasets. */
 export class ZfsDisks extends ZfsTrees implements DiskTrees {
@@ -29,6 +29,10 @@ export class ZfsDisks extends ZfsTrees implements DiskTrees {
   override async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     if (await hasBlockSize(this.find(image), this.pool, volume)) return super.cloneImage(image, path, signal);
     await copyDisk(await showZvol(this.find(image)), diskAt(this, path, volume), signal);
+  }
+
+  configureDisk(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    return reserveZvol(this.find(path), this.pool, volume, before);
   }
 
   async usedBytes(path: string): Promise<number> {

@@ -9,6 +9,7 @@ import { isChanged, requireUnchanged, settingOf, tooSmall } from '../volume-conf
 import { inSnapshots, storedAt } from '../volume-layout.js';
 import { property, zfs } from './datasets.js';
 import { isBlockMode, type ZfsFiles } from './zfs-files.js';
+import { reserveZvol } from './zvols.js';
 
 const NONE = '0';
 
@@ -24,6 +25,7 @@ export class ZfsLimits implements TreeLimits {
     const device = await this.trees.deviceAt(path);
     if (device !== undefined) {
       if (before !== undefined) requireUnchanged(before.config, volume.config, ['block.filesystem', 'zfs.blocksize']);
+      await reserveZvol(this.trees.find(path), this.pool, volume, before);
       return remountDevice(device, path, mountOptionsOf(this.pool, before), mountOptionsOf(this.pool, volume));
     }
     const changed = (key: string): boolean => before !== undefined && isChanged(before.config, volume.config, key);

@@ -293,6 +293,7 @@ export class ZfsTrees implements FileTrees {
     const grave = join(rootOf(this.pool), DELETED, folder, randomName());
     await this.rename(dataset, grave);
     this.hasBuried = true;
+    await zfs('set', 'reservation=none', 'refreservation=none', grave);
     for (const { name } of await listBelow(grave, 'snapshot')) await zfs('destroy', '-d', name);
   }
 

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isTrue } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { Fault } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
@@ -32,6 +33,16 @@ const wholeBlocks = (bytes: number, blockBytes: number): number => Math.ceil(byt
 
 export async function createZvol(dataset: string, bytes: number, blockBytes: number, options: readonly string[]): Promise<void> {
   await zfs('create', '-p', '-s', '-V', String(wholeBlocks(bytes, blockBytes)), '-b', String(blockBytes), ...options, dataset);
+}
+
+/**
+ * Follows `zfs.reserve_space`. ZFS adjusts the reservation when the size changes; clones and new volumes have none.
+ * @param before Undefined for a new volume.
+ */
+export async function reserveZvol(dataset: string, pool: PoolSpec, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+  const isWanted = (one: VolumeSpec): boolean => isTrue(settingOf(pool, one, 'zfs.reserve_space'));
+  if (isWanted(volume) === (before !== undefined && isWanted(before))) return;
+  await zfs('set', `refreservation=${isWanted(volume) ? 'auto' : 'none'}`, dataset);
 }
 
 /** The next size that the ZFS volume can have. */
