@@ -17,6 +17,9 @@ export interface ImageVariant {
   readonly config: VolumeSpec['config'];
 }
 
+/** The name of an unpacked image in its folder. */
+export const IMAGE_NAME = /^[0-9a-f]{64}(_[a-z0-9]+)?$/;
+
 type WantedImage = ImageFiles & { readonly variant?: ImageVariant | undefined };
 
 const nameOf = ({ fingerprint, variant }: WantedImage): string => (variant === undefined ? fingerprint : `${fingerprint}_${variant.name}`);
@@ -54,7 +57,7 @@ export class ImageCache {
   async load(): Promise<void> {
     for (const name of await readdir(this.folder)) {
       const path = join(this.folder, name);
-      if (/^[0-9a-f]{64}(_[a-z0-9]+)?$/.test(name)) {
+      if (IMAGE_NAME.test(name)) {
         // A crash may have come before.
         await this.trees.seal(path);
         this.entry(name).path = path;

@@ -2,7 +2,7 @@ import { existsSync, statfsSync, statSync } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
-import { Fault, messageOf } from '@incus/base/fault.js';
+import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolSpec } from './driver.js';
 
@@ -51,6 +51,24 @@ export async function createLoopFile(pool: PoolSpec, undo: Undo): Promise<string
 
 /** What a wipe overwrites at the start of a device, in bytes: every signature lies in there. */
 const WIPED_BYTES = 4 * 1024 * 1024;
+
+/**
+ * For a loop file in which the pool was not found. Only a file that was never formatted can be left from an interrupted creation.
+ * @param reason Why the pool was not found.
+ * @throws Fault `conflict` when the file holds anything
+ */
+export async function requireBlankLoopFile(pool: PoolSpec, reason = ''): Promise<void> {
+  if (!hasLoopFile(pool)) return;
+  const handle = await open(loopFile(pool), 'r');
+  try {
+    const { buffer } = await handle.read(Buffer.alloc(WIPED_BYTES), 0, WIPED_BYTES, 0);
+    if (buffer.equals(Buffer.alloc(WIPED_BYTES))) return;
+  } finally {
+    await handle.close();
+  }
+  const cause = reason === '' ? '' : ` (${reason})`;
+  throw conflict(`File "${loopFile(pool)}" already exists and holds data${cause}. Move it away, or choose a different pool name`);
+}
 
 /** Erases the start of a disk, so that nothing takes it for a part of something else. */
 export async function wipeDisk(device: string): Promise<void> {

@@ -96,7 +96,7 @@ export interface TreeBackEnd {
   boundSnapshots?(pool: PoolSpec): Promise<SnapshotRef[]>;
   /**
    * After a crash in the middle of {@link create}: whether it came so far that there may be volumes.
-   * @throws what is wrong with a pool that is there and cannot be mounted
+   * @throws what is wrong with a pool that is there and cannot be mounted, or with a loop file that holds anything else
    */
   isMade(pool: PoolSpec): Promise<boolean>;
   /** Removes the pool, which is empty and may be mounted, and its directory. Safe to repeat. */

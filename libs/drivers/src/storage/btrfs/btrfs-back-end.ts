@@ -5,7 +5,7 @@ import { parseByteSize } from '@incus/api/units.js';
 import { anything, isSize, optional } from '@incus/api/value-checks.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
-import { hasLoopFile } from '../loop-file.js';
+import { hasLoopFile, requireBlankLoopFile } from '../loop-file.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import type { Rules } from '../volume-config.js';
@@ -77,6 +77,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
     } catch (error) {
       // Not formatted yet, there is nothing in it; otherwise it may be a pool from before, and is left alone.
       if (await holdsFileSystem(pool)) throw error;
+      await requireBlankLoopFile(pool);
     }
     return isMounted(pool);
   }

@@ -11,8 +11,9 @@ test('datasets of a stock server are found at their paths', () => {
   expect(pathOf(pool, 'tank/incus/containers/web')).toBe(inPool('containers/web'));
   expect(pathOf(pool, 'tank/incus/containers/web@snapshot-one')).toBe(inPool('containers-snapshots/web/one'));
   expect(pathOf(pool, 'tank/incus/custom/default_data')).toBe(inPool('custom/default_data'));
-  for (const name of ['tank/incus', 'tank/incus/containers', 'tank/incus/deleted/images/abc', 'tank/incus/images/abc@readonly'])
+  for (const name of ['tank/incus', 'tank/incus/containers', 'tank/incus/deleted/images/abc', 'tank/incus/images/archive'])
     expect(pathOf(pool, name)).toBeUndefined();
+  expect(pathOf(pool, `tank/incus/images/${'a'.repeat(64)}@readonly`)).toBeUndefined();
   expect(keptAs(pool, inPool('containers-snapshots/web/one'))).toMatchObject({ native: 'tank/incus/containers/web@snapshot-one' });
 });
 

@@ -1,8 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { join, relative, sep } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { run, runOk } from '../../host/process.js';
 import type { PoolSpec } from '../driver.js';
+import { IMAGE_NAME } from '../image-cache.js';
 import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../volume-layout.js';
 
 /** Names of datasets as the stock daemon makes them, and the few questions that are asked about them. */
@@ -89,10 +91,11 @@ export interface Dataset {
 /** Everything below a dataset, itself included: parents first, snapshots oldest first. Empty when there is none. */
 export async function listBelow(dataset: string, types = 'all'): Promise<Dataset[]> {
   const fields = `name,type,origin,clones,${CONTENT_TYPE},zoned,guid`;
-  const { exitCode, stdout } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset], {
+  const { exitCode, stdout, stderr } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset], {
     outputBytesMax: 64 * 1024 * 1024,
   });
-  if (exitCode !== 0) return [];
+  if (exitCode !== 0 && /does not exist|no such pool/.test(stderr)) return [];
+  if (exitCode !== 0) throw new Fault('internal', `Failed to list dataset "${dataset}": ${stderr.trim()}`);
   const rows = lines(stdout).map((line) => line.split('\t'));
   const zvols = new Set(rows.filter(([, type]) => type === 'volume').map(([name]) => name));
   return rows.map(([name = '', , origin = '-', clones = '', contentType = '-', zoned, guid = '']) => {
@@ -144,6 +147,7 @@ export function pathOf(pool: PlacedPool, name: string): string | undefined {
   const volume = cut(called, diskSuffix(pool, folder.replace(/-snapshots$/, '')));
   const last = isFormer && part !== undefined ? cut(part, diskSuffix(pool, FORMER)) : part;
   if (more.length > 0 || volume === '') return undefined;
+  if (folder === FOLDERS.image && !IMAGE_NAME.test(volume)) return undefined;
   if (snapshot === undefined) {
     if (isFormer) return last === undefined ? undefined : join(pool.path, FORMER, last);
     if (folder.endsWith('-snapshots')) return last === undefined ? undefined : join(pool.path, folder, volume, last);

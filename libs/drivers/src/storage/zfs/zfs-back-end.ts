@@ -17,6 +17,7 @@ import {
   isOnLoopFile,
   loopFile,
   newLoopSize,
+  requireBlankLoopFile,
   sourceOf,
   wipeDisk,
 } from '../loop-file.js';
@@ -27,7 +28,7 @@ import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js'
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import { requireUnchanged, type Rules } from '../volume-config.js';
-import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
+import { CONTENT_FOLDERS, disksOf, FOLDERS, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
@@ -204,8 +205,11 @@ export class ZfsBackEnd implements TreeBackEnd {
 
   async isMade(pool: PoolSpec): Promise<boolean> {
     if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
-    const found = await importPool(pool).catch(() => []);
-    return found.length > 0 && (await property(rootOf(pool), OWNER)) === pool.name;
+    const { found, isImportedHere, reason } = await findPool(pool);
+    if (found.length > 0 && (await property(rootOf(pool), OWNER)) === pool.name) return true;
+    if (isImportedHere && isOnLoopFile(pool)) await runOk(['zpool', 'export', zpoolOf(pool)]);
+    await requireBlankLoopFile(pool, reason);
+    return false;
   }
 
   async remove(pool: PoolSpec): Promise<void> {
@@ -278,7 +282,13 @@ async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees)
 const lstatOf = (path: string) => lstatSync(path, { throwIfNoEntry: false });
 
 /** What is in a pool without volumes: the folders of the stock daemon, ours, and what was kept for clones. */
-const isOurs = (name: string): boolean => /^([^/]*|deleted\/.*|[^/]*-snapshots\/[^/]*)$/.test(name);
+function isOurs(name: string): boolean {
+  const [folder = '', ...rest] = name.split('/');
+  if (folder === '' || folder === DELETED) return true;
+  if (SNAPSHOT_FOLDERS.includes(folder)) return rest.length <= 1;
+  // Old LXD pools have `snapshots`.
+  return rest.length === 0 && [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, 'snapshots'].includes(folder);
+}
 
 function sourcesOf(pool: PoolSpec): { readonly arrangement: readonly string[]; readonly devices: readonly string[] } {
   const source = sourceOf(pool);
@@ -306,16 +316,31 @@ async function takeOver(pool: PoolSpec, undo: Undo): Promise<void> {
   await zfs('set', ...SETTINGS, root);
 }
 
-/** Finds a zpool that is not in use yet. @returns everything in the pool. @throws Fault when there is no such pool */
-async function importPool(pool: PoolSpec): Promise<readonly Dataset[]> {
+const zpoolOf = (pool: PoolSpec): string => rootOf(pool).split('/')[0] ?? '';
+
+interface FoundPool {
+  /** Everything in the pool. */
+  readonly found: readonly Dataset[];
+  readonly isImportedHere: boolean;
+  /** Why nothing was found. */
+  readonly reason: string;
+}
+
+/** Imports the zpool if it is not in use yet. */
+async function findPool(pool: PoolSpec): Promise<FoundPool> {
   const root = rootOf(pool);
   const present = await listBelow(root);
-  if (present.length > 0) return present;
+  if (present.length > 0) return { found: present, isImportedHere: false, reason: '' };
   const where = isOnLoopFile(pool) ? ['-f', '-d', join(daemonFolder(pool), 'disks')] : [];
-  const [zpool = ''] = root.split('/');
-  const { exitCode, stderr } = await run(['zpool', 'import', '-N', ...where, zpool]);
+  const { exitCode, stderr } = await run(['zpool', 'import', '-N', ...where, zpoolOf(pool)]);
   const found = await listBelow(root);
-  if (found.length > 0) return found;
   const reason = exitCode === 0 ? `it has no dataset "${root}"` : stderr.trim().replaceAll('\n', ' ');
-  throw new Fault('unavailable', `Failed to import ZFS pool "${zpool}": ${reason}`);
+  return { found, isImportedHere: exitCode === 0, reason: found.length > 0 ? '' : reason };
+}
+
+/** @returns everything in the pool. @throws Fault when there is no such pool */
+async function importPool(pool: PoolSpec): Promise<readonly Dataset[]> {
+  const { found, reason } = await findPool(pool);
+  if (found.length > 0) return found;
+  throw new Fault('unavailable', `Failed to import ZFS pool "${zpoolOf(pool)}": ${reason}`);
 }
