@@ -17,7 +17,7 @@ import { IntentLog } from '../volumes/intent-log.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
 import { WarningsService } from '../warnings/warnings.service.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-import { ownerOf } from './volume-names.js';
+import { ownerOf, refOf } from './volume-names.js';
 
 /** Type of the notes about pools that are being made; their value is the driver and the configuration. */
 export const POOL_NOTE = 'pool';
@@ -148,10 +148,15 @@ export class PoolMounts {
   }
 
   private storedVolume(pool: string, { type, diskName }: VolumeRef): VolumeSpec | undefined {
-    const owner = ownerOf({ type, diskName }, false);
-    if (owner === undefined || type === 'image') return undefined;
-    const row = this.store.readNow((view) => findStorageVolume(view, { ...owner, pool, type, nodeId: this.thisMember.id }));
-    return row === undefined ? undefined : { type, diskName, content: row.contentType, config: row.config };
+    if (type === 'image') return undefined;
+    // On disk the name of an ISO volume has a suffix, with which the name of a different volume may end, too.
+    for (const isDisk of [false, true]) {
+      const owner = ownerOf({ type, diskName }, isDisk);
+      if (owner === undefined) return undefined;
+      const row = this.store.readNow((view) => findStorageVolume(view, { ...owner, pool, type, nodeId: this.thisMember.id }));
+      if (row !== undefined && refOf(row).diskName === diskName) return { type, diskName, content: row.contentType, config: row.config };
+    }
+    return undefined;
   }
 
   /** This member's key in the database. */

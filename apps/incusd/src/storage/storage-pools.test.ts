@@ -198,3 +198,14 @@ describe('a start of the daemon', () => {
     expect(() => slice.get(PoolMounts).usable('one')).toThrow('unavailable');
   });
 });
+
+test('drivers find the row of an ISO volume by its name on disk', async () => {
+  await create('one');
+  const volumes = '/1.0/storage-pools/one/volumes/custom';
+  const headers = { 'content-type': 'application/octet-stream', 'x-incus-type': 'iso', 'x-incus-name': 'disc' };
+  expect(await slice.outcome(await slice.ask('POST', volumes, Buffer.alloc(8192, 1), headers))).toBe('');
+  await slice.ok('POST', volumes, { name: 'files.iso', type: 'custom' });
+  const { spec } = slice.get(PoolMounts).usable('one');
+  const contentOf = (diskName: string) => spec.storedVolume?.({ type: 'custom', diskName })?.content;
+  expect(['default_disc.iso', 'default_files.iso', 'default_disc'].map(contentOf)).toEqual(['iso', 'filesystem', undefined]);
+});

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { PoolSpec } from '../driver.js';
 import { disksOf } from '../volume-layout.js';
-import { pathOfName, volumeNameOf } from './logical-volumes.js';
+import { pathOfName, requireReadableName, volumeNameOf } from './logical-volumes.js';
 
 const pool: PoolSpec = { name: 'fast', driver: 'lvm', config: { 'lvm.vg_name': 'data' }, path: '/pools/fast' };
 
@@ -9,7 +9,9 @@ test.each([
   ['containers_web', 'containers/web'],
   ['containers_lvm--1-second--x', 'containers-snapshots/lvm-1/second-x'],
   ['custom_default_data-first', 'custom-snapshots/default_data/first'],
-  ['images_abc', 'images/abc'],
+  [`images_${'a'.repeat(64)}`, `images/${'a'.repeat(64)}`],
+  ['former_custom.default_a+b', '.former/custom.default_a+b'],
+  ['staging_received--0123456789abcdef+2', '.staging/received-0123456789abcdef/2'],
 ])('the logical volume %s of a stock server is %s', (name, path) => {
   expect(pathOfName(pool, name)).toBe(`/pools/fast/${path}`);
   expect(volumeNameOf(pool, `/pools/fast/${path}`)).toBe(name);
@@ -27,7 +29,22 @@ test.each([
   expect(volumeNameOf(disks, `${disks.path}/${path}`)).toBe(name);
 });
 
-test('what is no tree of files has no path', () => {
-  for (const name of ['IncusThinPool', 'custom_default_disk.block', 'custom_default_disc.iso'])
-    expect(pathOfName(pool, name)).toBeUndefined();
+test.each([
+  'IncusThinPool',
+  'staging_db',
+  'images_archive',
+  'images_archive.block',
+  'former_root',
+  'former_backup.old',
+  'custom_data',
+  'containers_a-b-c',
+  'containers_a-',
+  'containers_..',
+])('the logical volume %s has no path', (name) => {
+  expect([pathOfName(pool, name), pathOfName(disksOf(pool), name)]).toEqual([undefined, undefined]);
+});
+
+test('a snapshot that would be found at a different volume is refused', () => {
+  expect(() => requireReadableName(pool, '/pools/fast/containers-snapshots/web/-1')).toThrow('does not begin with "-"');
+  expect(() => requireReadableName(pool, '/pools/fast/custom-snapshots/default_a-/s-')).not.toThrow();
 });

@@ -1,13 +1,13 @@
 import { lstatSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
+import { basename, join, relative, sep } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { isTrueOrEmpty } from '@incus/api/go-text.js';
+import { isTrueOrEmpty, quote } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { run, runOk } from '../../host/process.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { settingOf } from '../volume-config.js';
-import { FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
+import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
 
 /** Names of logical volumes as the stock daemon makes them, and the commands that deal with them. */
 
@@ -26,7 +26,7 @@ export async function lvm(program: string, ...args: readonly string[]): Promise<
 /** A hyphen parts the name of a snapshot from that of its volume. */
 const escaped = (name: string): string => name.replaceAll('-', '--');
 
-const DISK = '.block';
+export const DISK = '.block';
 const DISC = '.iso';
 
 /** Name of the logical volume that a path of the pool is kept in. */
@@ -42,21 +42,65 @@ function nameIn(folder: string, rest: readonly string[]): string {
   return `${folder.replace(/-snapshots$/, '')}_${rest.map(escaped).join('-')}`;
 }
 
-/** The path of a logical volume; undefined for what is none of ours. The other direction of {@link volumeNameOf}. */
+/** What `stagingPath` makes, and the trees beside and below it. */
+const STAGED = /^[a-z]+-[0-9a-f]{16}(-smaller|\+\d+)?$/;
+const ANY_NAME = /^(?!\.\.?$)./;
+/** The names that volumes have on disk, by folder. Custom volumes begin with their project. */
+const NAMES: ReadonlyMap<string, RegExp> = new Map([
+  [FOLDERS.container, ANY_NAME],
+  [FOLDERS['virtual-machine'], ANY_NAME],
+  [FOLDERS.custom, /^[^_]+_./],
+  [FOLDERS.image, /^[0-9a-f]{64}$/],
+]);
+
+/**
+ * The other direction of {@link volumeNameOf}; undefined for a name that it never returns. A name that ends in `.block` or `.iso` may
+ * have a path both as files and as a disk.
+ */
 export function pathOfName(pool: PlacedPool, name: string): string | undefined {
   const [, folder = '', called = ''] = /^([a-z-]+)_(.+)$/.exec(name) ?? [];
-  if (isDiskName(name) !== (pool.ofDisks === true)) return undefined;
-  const rest = called.endsWith(DISK) ? called.slice(0, -DISK.length) : called;
+  const rest = pool.ofDisks === true && called.endsWith(DISK) ? called.slice(0, -DISK.length) : called;
   const [volume = '', snapshot] = rest
     .replaceAll('--', '\0')
     .split('-')
     .map((part) => part.replaceAll('\0', '-'));
-  if (folder === STAGING.slice(1) || folder === FORMER.slice(1)) return join(pool.path, `.${folder}`, ...volume.split('+'));
-  if (!Object.values(FOLDERS).includes(folder)) return undefined;
-  return snapshot === undefined ? join(pool.path, folder, volume) : join(pool.path, `${folder}-snapshots`, volume, snapshot);
+  const parts = partsOf(pool, folder, volume, snapshot);
+  const path = parts === undefined ? undefined : join(pool.path, ...parts);
+  return path !== undefined && volumeNameOf(pool, path) === name ? path : undefined;
 }
 
-const isDiskName = (name: string): boolean => name.endsWith(DISK) || name.endsWith(DISC);
+function partsOf(pool: PlacedPool, folder: string, volume: string, snapshot: string | undefined): string[] | undefined {
+  const isVolume = (kind: string, name: string): boolean =>
+    NAMES.get(kind)?.test(name) === true && !(pool.ofDisks === true && kind === FOLDERS.container);
+  if (folder === STAGING.slice(1)) return STAGED.test(volume) ? [STAGING, ...volume.split('+')] : undefined;
+  if (folder === FORMER.slice(1)) {
+    const [, kind = '', name = ''] = /^([^.]+)\.(.+)$/.exec(volume) ?? [];
+    return isVolume(kind, name) ? [FORMER, volume] : undefined;
+  }
+  if (!isVolume(folder, volume)) return undefined;
+  if (snapshot === undefined) return [folder, volume];
+  return folder === FOLDERS.image || !ANY_NAME.test(snapshot) ? undefined : [`${folder}-snapshots`, volume, snapshot];
+}
+
+/** @throws Fault `invalid` for a path that the next start would not find by the name of its logical volume */
+export function requireReadableName(pool: PlacedPool, path: string): void {
+  const name = volumeNameOf(pool, path);
+  if (pathOfName(pool, name) === path) return;
+  const advice = basename(path).startsWith('-') ? 'a name that does not begin with "-"' : 'a different name';
+  throw new Fault('invalid', `An LVM pool cannot store ${quote(basename(path))} as logical volume ${quote(name)}. Choose ${advice}`);
+}
+
+/** Whether files at this path would have the name of a disk. */
+export const looksLikeDisk = (pool: PlacedPool, path: string): boolean =>
+  pool.ofDisks !== true && pathOfName(disksOf(pool), volumeNameOf(pool, path)) !== undefined;
+
+const OWNER = 'incus-ts:';
+/** The tag of a pool on its volume group, its thin pool and its logical volumes. */
+export const ownerOf = (pool: PoolSpec): string => `${OWNER}${pool.name}`;
+export const hasOtherOwner = (pool: PoolSpec, tags: readonly string[]): boolean =>
+  tags.some((tag) => tag.startsWith(OWNER) && tag !== ownerOf(pool));
+/** The tag of a logical volume that holds files and has the name of a disk. */
+export const HOLDS_FILES = 'incus-ts-files';
 
 export const deviceOf = (pool: PlacedPool, path: string): string => join('/dev', groupOf(pool), volumeNameOf(pool, path));
 
@@ -65,18 +109,27 @@ export interface LogicalVolume {
   readonly origin: string;
   /** Empty outside of a thin pool. */
   readonly thinPool: string;
+  readonly tags: readonly string[];
 }
 
 /** @throws Fault when there is no such group */
 export async function listVolumesOf(group: string): Promise<LogicalVolume[]> {
-  const listed = await lvm('lvs', '--noheadings', '--separator', '/', '-o', 'lv_name,origin,pool_lv', '--', group);
+  const listed = await lvm('lvs', '--noheadings', '--separator', '/', '-o', 'lv_name,origin,pool_lv,lv_tags', '--', group);
   return listed
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '')
     .map((line) => {
-      const [name = '', origin = '', thinPool = ''] = line.split('/');
-      return { name, origin, thinPool };
+      const [name = '', origin = '', thinPool = '', ...tags] = line.split('/');
+      return {
+        name,
+        origin,
+        thinPool,
+        tags: tags
+          .join('/')
+          .split(',')
+          .filter((tag) => tag !== ''),
+      };
     });
 }
 

@@ -1,15 +1,25 @@
 import { lstatSync, rmSync } from 'node:fs';
 import { rmdir, truncate } from 'node:fs/promises';
-import { isAbsolute, join, relative } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { anything, isBool, isSize, isUint32, optional } from '@incus/api/value-checks.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
-import { run, runOk } from '../../host/process.js';
+import { runOk } from '../../host/process.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
-import { createLoopFile, hasLoopFile, isBlockDevice, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
+import {
+  createLoopFile,
+  hasLoopFile,
+  isBlockDevice,
+  isOnLoopFile,
+  loopFile,
+  newLoopSize,
+  requireBlankLoopFile,
+  sourceOf,
+  wipeDisk,
+} from '../loop-file.js';
 import { removeDiskPlaces, TreesWithDisks } from '../disk-trees.js';
 import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
@@ -21,11 +31,13 @@ import {
   deviceOf,
   figures,
   groupOf,
+  hasOtherOwner,
   isActive,
   isThin,
   listVolumesOf,
+  type LogicalVolume,
   lvm,
-  pathOfName,
+  ownerOf,
   sizeOption,
   STRIPE_KEYS,
   stripeOptions,
@@ -35,6 +47,7 @@ import {
 } from './logical-volumes.js';
 import { LvmDisks } from './lvm-disks.js';
 import { LvmTrees } from './lvm-trees.js';
+import { isSharedGroup, type OwnVolume, ownVolumes } from './own-volumes.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -56,8 +69,6 @@ export const LVM_VOLUME_RULES: Rules = {
 
 /** By this the stock daemon knows groups that some pool uses. */
 const USED = 'incus_pool';
-/** What has it may be removed with the pool. */
-const ownerOf = (pool: PoolSpec): string => `incus-ts:${pool.name}`;
 
 /** Pools on LVM: a loop file of our own, a disk, or a volume group that is there. */
 export class LvmBackEnd implements TreeBackEnd {
@@ -123,22 +134,17 @@ export class LvmBackEnd implements TreeBackEnd {
   }
 
   async mount(pool: PoolSpec): Promise<MountedTrees> {
-    const tags = await findGroup(pool);
-    // One that comes from the stock daemon has no label yet.
-    if (!tags.includes(ownerOf(pool))) await lvm('vgchange', '--addtag', ownerOf(pool), groupOf(pool));
+    const own = await claimVolumes(pool);
     makeFolders(pool);
     const [files, disks] = [new LvmTrees(pool, this.copier), new LvmDisks(disksOf(pool), this.copier)];
     const places = new Map<string, Mountable | undefined>();
     const diskPlaces: string[] = [];
-    for (const { name } of await listVolumesOf(groupOf(pool))) {
-      const place = pathOfName(disksOf(pool), name);
-      const path = place === undefined ? pathOfName(pool, name) : join(pool.path, relative(disksOf(pool).path, place));
-      if (path === undefined) continue;
+    for (const { name, path, diskPlace } of own) {
       // What was being made when the daemon died.
       if (path.startsWith(join(pool.path, STAGING))) {
         await unmountPlace(path);
         await lvm('lvremove', '--force', `${groupOf(pool)}/${name}`);
-      } else if (place !== undefined) diskPlaces.push(place);
+      } else if (diskPlace !== undefined) diskPlaces.push(diskPlace);
       else if (inSnapshots(pool, path)) places.set(path, undefined);
       else {
         const device = deviceOf(pool, path);
@@ -151,7 +157,7 @@ export class LvmBackEnd implements TreeBackEnd {
 
   async unmount(pool: PoolSpec): Promise<void> {
     await unmountPlace(pool.path);
-    if ((await tagsOf(groupOf(pool))) !== undefined) await lvm('vgchange', '--activate', 'n', groupOf(pool));
+    await deactivate(pool);
     await detach(pool);
   }
 
@@ -162,28 +168,24 @@ export class LvmBackEnd implements TreeBackEnd {
 
   async isMade(pool: PoolSpec): Promise<boolean> {
     if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
-    const tags: readonly string[] = await findGroup(pool).catch(() => []);
-    return tags.includes(ownerOf(pool));
+    const isAttachedHere = isOnLoopFile(pool) && (await loopDevicesOf(pool)).length === 0;
+    if (isAttachedHere) await attach(pool);
+    if ((await tagsOf(groupOf(pool)))?.includes(ownerOf(pool)) === true) return true;
+    if (isAttachedHere) await detach(pool);
+    await requireBlankLoopFile(pool);
+    return false;
   }
 
   async remove(pool: PoolSpec): Promise<void> {
-    const group = groupOf(pool);
+    let isFileInUse = false;
     if (await this.isMade(pool)) {
       await unmountPlace(pool.path);
-      const volumes = await listVolumesOf(group);
-      const others = volumes.filter(({ name }) => !(isThin(pool) && name === thinPoolOf(pool)));
-      const isShared = isTrue(pool.config['lvm.vg.force_reuse']) || others.length > 0;
-      // Removing a thin pool removes the volumes in it.
-      const isUnused = others.length < volumes.length && others.every(({ thinPool }) => thinPool !== thinPoolOf(pool));
-      if (isUnused) await lvm('lvremove', '--force', `${group}/${thinPoolOf(pool)}`);
-      // Somebody else may keep volumes in the group.
-      if (isShared) await lvm('vgchange', '--deltag', USED, '--deltag', ownerOf(pool), group);
-      else await lvm('vgremove', '--force', '--yes', group);
+      isFileInUse = await removeFromGroup(pool);
     }
-    await detach(pool);
+    if (!isFileInUse) await detach(pool);
     await removeDiskPlaces(pool);
     await removePlace(pool.path);
-    if (isOnLoopFile(pool)) rmSync(loopFile(pool), { force: true });
+    if (isOnLoopFile(pool) && !isFileInUse) rmSync(loopFile(pool), { force: true });
   }
 
   async removeFolder(path: string): Promise<void> {
@@ -244,17 +246,65 @@ async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
   if (!hasThinPool && isThin(pool))
     undo.add('remove the thin pool', async () => void (await lvm('lvremove', '--force', `${group}/${thinPoolOf(pool)}`)));
   await lvm('vgchange', '--addtag', USED, '--addtag', ownerOf(pool), group);
-  undo.add('give the volume group back', async () => void (await lvm('vgchange', '--deltag', USED, '--deltag', ownerOf(pool), group)));
+  undo.add('give the volume group back', () => leaveGroup(pool, tags.includes(USED)));
 }
 
-/** Makes the disk of the pool appear and looks for its group. @returns its tags. @throws Fault when there is no such group */
-async function findGroup(pool: PoolSpec): Promise<readonly string[]> {
-  const group = groupOf(pool);
+/** Finds the pool's logical volumes, and activates those that are no snapshots. @throws Fault when there is no such group */
+async function claimVolumes(pool: PoolSpec): Promise<OwnVolume[]> {
+  const [group, owner] = [groupOf(pool), ownerOf(pool)];
   if (isOnLoopFile(pool)) await attach(pool);
   const tags = await tagsOf(group);
   if (tags === undefined) throw new Fault('unavailable', `Volume group ${quote(group)} not found`);
-  await lvm('vgchange', '--activate', 'y', group);
-  return tags;
+  // One that comes from the stock daemon has no label yet.
+  if (!tags.includes(owner)) await lvm('vgchange', '--addtag', owner, group);
+  const volumes = await listVolumesOf(group);
+  const [own, thinPool] = [ownVolumes(pool, tags, volumes), thinPoolIn(pool, volumes)];
+  // With a tag they no longer depend on their rows, which lag behind during a rename.
+  const untagged = [...thinPool, ...(isSharedGroup(pool, tags) ? own : [])].filter((volume) => !volume.tags.includes(owner));
+  await change(pool, untagged, '--addtag', owner);
+  const inactive = own.filter(({ name, path }) => !inSnapshots(pool, path) && !isActive(join('/dev', group, name)));
+  await change(pool, [...thinPool, ...inactive], '--activate', 'y', '--ignoreactivationskip');
+  return own;
+}
+
+async function deactivate(pool: PoolSpec): Promise<void> {
+  const tags = await tagsOf(groupOf(pool));
+  if (tags === undefined) return;
+  const volumes = await listVolumesOf(groupOf(pool));
+  const own = ownVolumes(pool, tags, volumes);
+  const isThinPoolShared = volumes.filter(({ thinPool }) => thinPool === thinPoolOf(pool)).length > own.length;
+  const thinPool = thinPoolIn(pool, volumes).filter((volume) => !isThinPoolShared && !hasOtherOwner(pool, volume.tags));
+  // Outside of a thin pool, snapshots follow their origin.
+  await change(pool, [...own.filter(({ origin }) => isThin(pool) || origin === ''), ...thinPool], '--activate', 'n');
+}
+
+/** Removes the thin pool and the group of an empty pool, unless they have other users. @returns whether the group has any */
+async function removeFromGroup(pool: PoolSpec): Promise<boolean> {
+  const group = groupOf(pool);
+  const volumes = await listVolumesOf(group);
+  const thinPool = thinPoolIn(pool, volumes);
+  // Removing a thin pool removes the volumes in it.
+  const isThinPoolUsed =
+    volumes.some((volume) => volume.thinPool === thinPoolOf(pool)) || thinPool.some(({ tags }) => hasOtherOwner(pool, tags));
+  if (isThinPoolUsed) await change(pool, thinPool, '--deltag', ownerOf(pool));
+  else if (thinPool.length > 0) await lvm('lvremove', '--force', `${group}/${thinPoolOf(pool)}`);
+  const hasOtherPools = hasOtherOwner(pool, (await tagsOf(group)) ?? []);
+  const isUsed = hasOtherPools || volumes.length > thinPool.length;
+  if (isUsed || isTrue(pool.config['lvm.vg.force_reuse'])) await leaveGroup(pool, hasOtherPools);
+  else await lvm('vgremove', '--force', '--yes', group);
+  return isUsed;
+}
+
+async function leaveGroup(pool: PoolSpec, hasOtherPools: boolean): Promise<void> {
+  await lvm('vgchange', ...(hasOtherPools ? [] : ['--deltag', USED]), '--deltag', ownerOf(pool), groupOf(pool));
+}
+
+/** Empty for a pool without one. */
+const thinPoolIn = (pool: PoolSpec, volumes: readonly LogicalVolume[]): LogicalVolume[] =>
+  volumes.filter(({ name }) => isThin(pool) && name === thinPoolOf(pool));
+
+async function change(pool: PoolSpec, volumes: readonly LogicalVolume[], ...options: readonly string[]): Promise<void> {
+  if (volumes.length > 0) await lvm('lvchange', '--yes', ...options, ...volumes.map(({ name }) => `${groupOf(pool)}/${name}`));
 }
 
 async function attachNew(pool: PoolSpec, undo: Undo): Promise<string> {
@@ -268,8 +318,12 @@ async function attachNew(pool: PoolSpec, undo: Undo): Promise<string> {
 const attach = async (pool: PoolSpec): Promise<string> =>
   (await runOk(['losetup', '--find', '--nooverlap', '--show', loopFile(pool)])).trim();
 
+async function loopDevicesOf(pool: PoolSpec): Promise<string[]> {
+  const listed = await runOk(['losetup', '--noheadings', '--output', 'NAME', '--associated', loopFile(pool)]);
+  return listed.split(/\s+/).filter((name) => name !== '');
+}
+
 async function detach(pool: PoolSpec): Promise<void> {
   if (!hasLoopFile(pool)) return;
-  const { stdout } = await run(['losetup', '--noheadings', '--output', 'NAME', '--associated', loopFile(pool)]);
-  for (const device of stdout.split('\n').filter((name) => name !== '')) await runOk(['losetup', '--detach', device.trim()]);
+  for (const device of await loopDevicesOf(pool)) await runOk(['losetup', '--detach', device]);
 }

@@ -26,15 +26,19 @@ import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
 import type { FileTrees } from '../trees.js';
 import { requireUnchanged } from '../volume-config.js';
-import { inSnapshots, type PlacedPool, sourcePath, STAGING, storedAt } from '../volume-layout.js';
+import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../volume-layout.js';
 import {
   deviceOf,
   groupOf,
+  HOLDS_FILES,
   isActive,
   isThin,
   listVolumesOf,
+  looksLikeDisk,
   lvm,
+  ownerOf,
   pathOfName,
+  requireReadableName,
   STRIPE_KEYS,
   stripeOptions,
   thinPoolOf,
@@ -156,6 +160,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     if (this.isFolder(from)) return this.moveFolder(from, to);
+    await this.prepareName(from, to);
     // What is written to a full thin pool is lost unless somebody asks.
     if (from.startsWith(join(this.pool.path, STAGING))) await this.sync(from);
     await this.hide(from);
@@ -236,8 +241,28 @@ export class LvmTrees implements FileTrees, TreeLimits {
     const size = isThin(this.pool)
       ? ['--thin', '--virtualsize', `${bytes}b`, `${group}/${thinPoolOf(this.pool)}`]
       : ['--size', `${bytes}b`, ...stripeOptions(this.pool, volume), group];
+    await this.create(path, '--yes', '--wipesignatures', 'y', ...size);
+  }
+
+  private async create(path: string, ...options: readonly string[]): Promise<void> {
+    requireReadableName(this.pool, path);
+    const name = volumeNameOf(this.pool, path);
+    const tags = [ownerOf(this.pool), ...(looksLikeDisk(this.pool, path) ? [HOLDS_FILES] : [])];
+    const isNew = !existsSync(path);
     makePlace(path);
-    await lvm('lvcreate', '--name', volumeNameOf(this.pool, path), '--yes', '--wipesignatures', 'y', ...size);
+    try {
+      await lvm('lvcreate', '--name', name, ...tags.flatMap((tag) => ['--addtag', tag]), ...options);
+    } catch (error) {
+      // With its directory, the clean-up would remove the logical volume that had the name before.
+      if (isNew && (messageOf(error).includes('already exists') || !(await this.exists(path)))) rmdirSync(path);
+      throw error;
+    }
+  }
+
+  /** Before a rename: the next start must find the logical volume under its new name. */
+  private async prepareName(from: string, to: string): Promise<void> {
+    requireReadableName(this.pool, to);
+    if (looksLikeDisk(this.pool, to)) await lvm('lvchange', '--addtag', HOLDS_FILES, this.nameOf(from));
   }
 
   /** A clone of an image whose file system only grows: the new volume gets copies of its files. */
@@ -255,12 +280,11 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   protected async snapshot(from: string, path: string): Promise<void> {
-    makePlace(path);
     // Device mapper flushes the other file systems itself.
     if ((await mountedType(from)) === 'btrfs') await this.sync(from);
     // Snapshots are activated when they are read.
     const skip = inSnapshots(this.pool, path) ? 'y' : 'n';
-    await lvm('lvcreate', '--snapshot', '--setactivationskip', skip, '--name', volumeNameOf(this.pool, path), this.nameOf(from));
+    await this.create(path, '--snapshot', '--setactivationskip', skip, this.nameOf(from));
   }
 
   protected async sync(path: string): Promise<void> {
@@ -282,6 +306,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   private async moveFolder(from: string, to: string): Promise<void> {
+    for (const name of readdirSync(from)) await this.prepareName(join(from, name), join(to, name));
     await this.hide(from);
     for (const name of readdirSync(from))
       await lvm('lvrename', groupOf(this.pool), volumeNameOf(this.pool, join(from, name)), volumeNameOf(this.pool, join(to, name)));
@@ -295,7 +320,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     for (const { name: snapshot, origin } of await listVolumesOf(groupOf(this.pool))) {
       const place = origin === name ? pathOfName(this.pool, snapshot) : undefined;
       if (place === undefined) continue;
-      const staged = join(this.pool.path, STAGING, `freed-${snapshot}`);
+      const staged = stagingPath(this.pool, 'freed');
       await this.clone(place, staged, new AbortController().signal);
       await this.discard(place);
       await this.move(staged, place);
