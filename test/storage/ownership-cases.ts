@@ -60,7 +60,8 @@ const sizeIn = (bed: Bed, size: string): string => (bed.kind.config['lvm.use_thi
 async function foreignVolumes(bed: Bed): Promise<void> {
   const group = `${bed.place.label}-operator`;
   await bed.withDisks(1, async (devices) => {
-    ask('vgcreate', group, ...devices);
+    // Otherwise udev activates the group at some moment.
+    ask('vgcreate', '--setautoactivation', 'n', group, ...devices);
     const foreign = { staging_db: true, images_archive: true, custom_default_taken: true, idle: false };
     for (const [name, isActive] of Object.entries(foreign))
       ask('lvcreate', '--name', name, '--size', '4m', '--zero', 'n', '--activate', isActive ? 'y' : 'n', group);
