@@ -5,6 +5,7 @@
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
  * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/performance.md.
  * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
+ * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
  */
@@ -26,6 +27,7 @@ import {
   speedInMachine,
   takeoverInMachine,
   tourInMachine,
+  vsockInMachine,
   zfsPeersInMachine,
 } from './tour.mjs';
 
@@ -42,6 +44,7 @@ const { values, positionals } = parseArgs({
     tour: { type: 'boolean' },
     networks: { type: 'boolean' },
     hardware: { type: 'boolean' },
+    vsock: { type: 'boolean' },
     exchange: { type: 'boolean' },
     takeover: { type: 'string' },
     'zfs-peers': { type: 'boolean' },
@@ -60,6 +63,7 @@ if (values.tour) process.exit((await tourInMachine(kinds, modulesOf(kinds))) ? 0
 
 if (values['zfs-peers']) process.exit((await zfsPeersInMachine(positionals)) ? 0 : 1);
 if (values.speed) process.exit((await compareSpeed()) ? 0 : 1);
+if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
 
 if (values.exchange) {

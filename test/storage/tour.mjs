@@ -1,8 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { realpathSync } from 'node:fs';
-import { copyFile, cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
@@ -49,8 +50,8 @@ export function takeoverInMachine(source, kinds, modules, match) {
   });
 }
 
-const virtualMachineImage = () =>
-  JSON.parse(execFileSync(process.execPath, [join(root, 'tools/virtual-machine-image.mjs')], { encoding: 'utf8' })).image;
+const machineFiles = () =>
+  JSON.parse(execFileSync(process.execPath, [join(root, 'tools/virtual-machine-image.mjs')], { encoding: 'utf8' }));
 
 /** Of this machine: the other one lacks it. */
 function libraryFile(name) {
@@ -78,13 +79,37 @@ export const hardwareInMachine = () =>
     ],
   });
 
+/** A virtual machine on the kernel's vhost-vsock and vhost-net: see vsock.sh. */
+export async function vsockInMachine() {
+  const { image, agents, kernel, initrd } = machineFiles();
+  // Under two layers of emulation, firmware and decompression would take a quarter of an hour.
+  const boot = await mkdtemp(join(tmpdir(), 'incus-ts-boot-'));
+  try {
+    const packed = await readFile(kernel);
+    const input = packed.subarray(packed.indexOf(XZ_MAGIC));
+    await writeFile(join(boot, 'vmlinux'), execFileSync('xz', ['-dc', '--single-stream'], { input, maxBuffer: 1 << 28 }));
+    await writeFile(join(boot, 'initrd'), gunzipSync(await readFile(initrd)));
+    return await inMachine('vsock.sh', '', {
+      ...LEAN,
+      image: 'devices',
+      modules: ['bridge', 'tun', 'vhost_vsock', 'vhost_net'],
+      memoryMib: 4096,
+      folders: { agents, boot, 'tiny.tar': image },
+    });
+  } finally {
+    await rm(boot, { recursive: true });
+  }
+}
+
+const XZ_MAGIC = Buffer.from('fd377a585a00', 'hex');
+
 /** Virtual machines between this daemon and a stock one: see exchange.sh. @param stock Folder with the stock packages, unpacked. @param parts Of it. */
 export const exchangeInMachine = (stock, parts) =>
   inMachine('exchange.sh', `PARTS='${parts.join(' ')}'`, {
     image: 'devices',
     modules: ['bridge', 'veth', 'tun', 'kvm_amd', 'vhost_vsock', 'vhost_net'],
     memoryMib: 4096,
-    folders: { stock, 'tiny.tar': virtualMachineImage() },
+    folders: { stock, 'tiny.tar': machineFiles().image },
   });
 
 /**
