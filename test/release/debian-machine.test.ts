@@ -122,6 +122,7 @@ test('a stateful snapshot comes back from a backup', async () => {
 
 test('a reboot in the guest applies what was changed, and cloud-init does not run again', async () => {
   daemon.ok(['config', 'set', 'web', 'security.secureboot=false']);
+  expect(daemon.ok(['list', 'web', '--format', 'csv', '--columns', 's'])).toBe('RUNNING\n');
   inGuest('reboot');
   await sees('dmesg | grep -o "Secure boot .*abled"', 'Secure boot disabled', BOOT_MS);
   await sees('test -e /run/cloud-init/result.json && cat /root/cloud-init', 'configured', BOOT_MS);

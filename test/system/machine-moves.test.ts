@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
-import { until } from '../fixtures/until.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
 
@@ -36,6 +36,22 @@ const STEPS: readonly { readonly what: string; readonly shows: (to: string) => b
     expect(members.inGuest('cat', '/run/mark', '/disk/mark')).toBe('memory\ndisk');
     expect([existsSync(members.volume(0)), existsSync(members.volume(1))]).toEqual([false, true]);
     members.member(0).ok(['snapshot', 'delete', 'v1', 's0']);
+  });
+
+  test('and a backup brings its memory to the other member', async () => {
+    const [from, to] = [members.member(1), members.member(0)];
+    const archive = join(from.dir, 'v1.tar');
+    from.ok(['snapshot', 'create', 'v1', 'full', '--stateful']);
+    from.ok(['export', 'v1', archive, '--compression', 'none', '--quiet']);
+    from.ok(['snapshot', 'delete', 'v1', 'full']);
+    to.ok(['import', archive, 'v2', '--quiet']);
+    try {
+      to.ok(['snapshot', 'restore', 'v2', 'full', '--stateful']);
+      const mark = (): string => to.incus(['exec', 'v2', '--', 'cat', '/run/mark']).stdout;
+      await until(() => mark() === 'memory\n', 30_000, 'the memory of the snapshot', SLOW_POLL_MS);
+    } finally {
+      to.ok(['delete', '--force', 'v2']);
+    }
   });
 
   test('to another pool of its member and back, also when the daemon is killed on the way', async () => {

@@ -82,7 +82,7 @@ test('of a volume nothing but metadata, templates and root file system is taken'
 });
 
 test('beside the disk of a virtual machine, settings of its firmware are taken, as a file and a link to it', () => {
-  const settings = [entry('OVMF_VARS.fd'), symlink('qemu.nvram', 'OVMF_VARS.fd'), entry('agent.key'), entry('config/agent.conf')];
+  const settings = [entry('OVMF_VARS.fd'), symlink('qemu.nvram', 'OVMF_VARS.fd'), entry('other.key'), entry('config/agent.conf')];
   expect(admitted('machine', entry('metadata.yaml'), ...settings)).toEqual([
     'metadata.yaml',
     'OVMF_VARS.fd',
@@ -93,6 +93,14 @@ test('beside the disk of a virtual machine, settings of its firmware are taken, 
   // The firmware writes to them with the rights of root.
   const links = [symlink('OVMF_VARS.fd', '/etc/shadow'), symlink('qemu.nvram', '/etc/x.fd'), entry('qemu.nvram')];
   expect(links.flatMap((link) => admitted('machine', link))).toEqual([undefined, undefined, undefined]);
+});
+
+test('a virtual machine keeps its saved memory, its agent and its TPM, as plain files only', () => {
+  const kept = ['state', 'agent.crt', 'agent.key', 'agent-client.crt', 'agent-client.key', 'tpm.vtpm/tpm2-00.permall'];
+  const entries = [entry('tpm.vtpm', 'directory'), ...kept.map((name) => entry(name))];
+  expect(admitted('machine', ...entries)).toEqual(['tpm.vtpm', ...kept]);
+  expect(admitted('volume', ...entries)).toEqual(entries.map(() => undefined));
+  for (const name of ['tpm.vtpm', ...kept]) expect(admitted('machine', symlink(name, '/etc'))).toEqual([undefined]);
 });
 
 test('directories that are taken for granted are made, once, with a mode of their own', () => {

@@ -19,6 +19,10 @@ export const PACKED_DISK = 'rootfs.img';
 /** Settings of UEFI: a file named after those that the firmware came with, and a link that says which. */
 const SETTINGS = /^[\w.-]+\.fd$/;
 const SETTINGS_LINK = 'qemu.nvram';
+/** Saved memory, and the certificates that the agent in that memory knows. */
+const SAVED_GUEST = /^(state|agent(-client)?\.(crt|key))$/;
+/** The keys of a TPM, without which an encrypted disk may be lost. */
+const [TPM_FOLDER, TPM_FILE] = [/^tpm\.[^/]+$/, /^tpm\.[^/]+\/[^/]+$/];
 
 const shown = (name: string): string => JSON.stringify(name.slice(0, 200));
 const unsafe = (name: string, why: string) => invalid(`Unsafe entry in the image archive: ${shown(name)} ${why}`);
@@ -40,8 +44,11 @@ function* parentsOf(name: string): Generator<string> {
   for (let slash = name.indexOf('/'); slash >= 0; slash = name.indexOf('/', slash + 1)) yield name.slice(0, slash);
 }
 
-const isSettingsLink = ({ kind, linkName }: TarEntry, name: string): boolean =>
-  name === SETTINGS_LINK && kind === 'symlink' && SETTINGS.test(linkName);
+function belongsToMachine({ kind, linkName }: TarEntry, name: string): boolean {
+  if (kind === 'file') return [SETTINGS, SAVED_GUEST, TPM_FILE].some((pattern) => pattern.test(name));
+  if (kind === 'directory') return TPM_FOLDER.test(name);
+  return kind === 'symlink' && name === SETTINGS_LINK && SETTINGS.test(linkName);
+}
 
 const directoryFor = (entry: TarEntry, name: string): TarEntry => ({
   ...entry,
@@ -69,8 +76,9 @@ const directoryFor = (entry: TarEntry, name: string): TarEntry => ({
  * 4. Device nodes are left out: a container cannot use them without the daemon's consent, and on the host nobody should.
  *    So is everything below `dev`, as the stock daemon does. Hard links to what was left out are left out. The
  *    device 0:0 stays: it is no device but how overlay file systems mark a deleted file.
- * 5. Outside the root file system (and beside the settings of a virtual machine's firmware, a plain file and a link to it) only `metadata.yaml`, `templates` and the disk of a virtual machine are taken, the second as
- *    a directory of plain files, the others as files: the daemon reads them on the host.
+ * 5. Outside the root file system only `metadata.yaml`, `templates` and the disk of a virtual machine are taken, the second as
+ *    a directory of plain files, the others as files: the daemon reads them on the host. A backup of a virtual machine also brings
+ *    the settings of its firmware with a link to them, its saved memory and the keys of its agent and its TPM, all as plain files.
  */
 export class ArchivePolicy {
   /** All three hold names relative to the volume. */
@@ -129,7 +137,7 @@ export class ArchivePolicy {
   private isWanted(entry: TarEntry, name: string, linkName: string, area: ArchiveArea): boolean {
     if (name === 'metadata.yaml' || name === PACKED_DISK || name === 'rootfs') return true;
     if (name === 'templates' || name.startsWith('templates/')) return true;
-    if (area === 'machine') return entry.kind === 'file' ? SETTINGS.test(name) : isSettingsLink(entry, name);
+    if (area === 'machine') return belongsToMachine(entry, name);
     if (!name.startsWith('rootfs/') || (area !== 'custom' && name.startsWith('rootfs/dev/'))) return false;
     if (entry.kind === 'hardlink') return !this.omitted.has(linkName);
     if (entry.kind === 'character') return entry.deviceMajor === 0 && entry.deviceMinor === 0;
