@@ -6,7 +6,7 @@ import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repos
 import { Connection } from '@incus/db/store/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { groupOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
+import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/volume-layout.js';
 import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
 import type { Paths } from '../config/settings.js';
@@ -102,7 +102,7 @@ export async function releasePool({ driver, spec }: UsablePool, tell: (line: str
 /** Drivers remove their label when the source can use the pool, and unmount it after that. */
 async function hasOurLabel(spec: PoolSpec): Promise<boolean> {
   if (spec.driver === 'zfs') return (await property(rootOf(spec), 'incus-ts:pool')) === spec.name;
-  return spec.driver === 'lvm' && (await tagsOf(groupOf(spec)))?.includes(`incus-ts:${spec.name}`) === true;
+  return spec.driver === 'lvm' && (await tagsOf(groupOf(spec)))?.includes(ownerOf(spec)) === true;
 }
 
 /** Containers mount their custom volumes themselves here, and have to get through the folders to them. */
