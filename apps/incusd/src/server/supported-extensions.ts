@@ -21,6 +21,7 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'disk_io_bus',
   'disk_io_bus_virtio_blk',
   'disk_io_bus_usb',
+  'network_io_bus',
   'agent_config_drive',
   'security_csm',
   'shared_custom_block_volumes',
