@@ -5,15 +5,13 @@ import { messageOf } from '@incus/base/fault.js';
 import { Connection } from '@incus/db/store/connection.js';
 import type { View } from '@incus/db/store/store.js';
 import { viewOf } from '@incus/db/store/views.js';
-import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import { listZones } from '@incus/db/repositories/network-zones.repository.js';
 import { listProfiles } from '@incus/db/repositories/profiles.repository.js';
 import { listProjects } from '@incus/db/repositories/projects.repository.js';
-import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
 import type { Paths } from '../config/settings.js';
@@ -25,7 +23,7 @@ import type { Drivers } from './drivers.js';
 import { mountInTheWay } from './file-systems.js';
 import { type Finding, obstacle } from './finding.js';
 import { idmapFindings } from './idmapped-pools.js';
-import { misleadingEnding } from './lvm-names.js';
+import { looksLikeIso } from './lvm-names.js';
 import type { SourceServer } from './source-server.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
@@ -98,22 +96,12 @@ function volumeFindings(view: View, pool: Pick<PoolSpec, 'name' | 'driver'>, dri
     if (owner !== nodeId || type === 'image') return [];
     const about = named('volume', `${pool.name}/${name}`, project);
     return [
-      ...(pool.driver === 'lvm' ? lvmFindings(view, volume) : []),
+      ...(pool.driver === 'lvm' && looksLikeIso(volume)
+        ? [obstacle(about, 'would be mistaken for a volume of type "iso"', 'Rename it on the source')]
+        : []),
       // Old versions of LXD noted the size of a root disk in its volume, too.
       ...refusalOf(about, () => driver.validateVolume(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType)),
     ];
-  });
-}
-
-function lvmFindings(view: View, volume: StorageVolumeRecord): Finding[] {
-  const { id, pool, name, project, type } = volume;
-  const snapshots =
-    type === 'custom' ? listVolumeSnapshots(view, id).map((one) => one.name) : listInstanceSnapshotNames(view, project, name);
-  return [name, ...snapshots.map((snapshot) => `${name}/${snapshot}`)].flatMap((full) => {
-    const ending = misleadingEnding(volume, full);
-    if (ending === undefined) return [];
-    const about = named(full === name ? 'volume' : 'snapshot', `${pool}/${full}`, project);
-    return [obstacle(about, `ends in "${ending}", which marks a different content type on LVM`, 'Rename it on the source')];
   });
 }
 

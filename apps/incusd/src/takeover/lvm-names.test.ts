@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { pathOfName, volumeNameOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { disksOf, FOLDERS } from '@incus/drivers/storage/volume-layout.js';
-import { misleadingEnding } from './lvm-names.js';
+import { looksLikeIso } from './lvm-names.js';
 
 const pool = { name: 'p', driver: 'lvm', config: {}, path: '/p' };
 
@@ -16,7 +16,7 @@ const KINDS = [
 test.each(KINDS)('exactly the names of a $type $contentType volume that the driver misreads are found', ({ endings, ...volume }) => {
   const folder = FOLDERS[volume.type];
   // Names of instances have no dots.
-  const owners = volume.type === 'custom' ? ['', 'v/'] : ['v/'];
+  const owners = volume.type === 'custom' ? ['default_', 'default_v/'] : ['v/'];
   for (const name of owners.flatMap((owner) => ['a', 'a.iso', 'a.block', 'a.iso.old'].map((last) => `${owner}${last}`))) {
     const isRead = endings.every((ending) => {
       const placed = ending === '' ? pool : disksOf(pool);
@@ -24,6 +24,6 @@ test.each(KINDS)('exactly the names of a $type $contentType volume that the driv
       const logical = `${folder}_${name.replace('/', '-')}${ending}`;
       return pathOfName(placed, logical) === path && volumeNameOf(placed, path) === logical;
     });
-    expect([name, misleadingEnding(volume, name) === undefined]).toEqual([name, isRead]);
+    expect([name, !looksLikeIso({ ...volume, name: name.split('/')[0] ?? '' })]).toEqual([name, isRead]);
   }
 });

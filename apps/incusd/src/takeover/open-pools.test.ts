@@ -25,7 +25,9 @@ function writeTools(canDisown: boolean): void {
     zfs: `case "$*" in inherit*) ${disown};; get*incus-ts:pool*) cat ${LABEL};; "list -H -t all -o name -- tank") echo tank;; esac`,
     zpool: 'echo busy >&2; exit 1',
     vgs: `cat ${LABEL}`,
-    vgchange: `case "$1" in --deltag) ${disown};; *) echo busy >&2; exit 1;; esac`,
+    vgchange: disown,
+    lvs: 'echo IncusThinPool///',
+    lvchange: 'case "$*" in *--activate*) echo busy >&2; exit 1;; esac',
   };
   for (const [name, script] of Object.entries(tools)) writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
 }
