@@ -15,6 +15,7 @@ import {
 } from '@incus/drivers/instance/driver.js';
 import { StoreOf } from '../store.port.js';
 import { InstanceRuntime } from './instance-runtime.js';
+import { runningSpec } from './running-spec.js';
 import { SpecBuilder } from './spec-builder.js';
 
 /** In the instance's volume, as stock servers have it. */
@@ -58,7 +59,7 @@ export class SavedMemory {
    */
   async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
     const driver = this.keeper(instance, 'stateful snapshots of containers');
-    const spec = await this.runningSpec(instance);
+    const spec = await runningSpec(this.runtime, this.specs, instance);
     try {
       await driver.copyState(spec, fileOf(spec), signal, copyDisks);
     } finally {
@@ -69,7 +70,7 @@ export class SavedMemory {
   /** Ends the instance; recording the end is the caller's. On failure it runs on, also when the cluster has no quorum. */
   async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const driver = this.require(instance, 'stop');
-    const spec = await this.runningSpec(instance);
+    const spec = await runningSpec(this.runtime, this.specs, instance);
     await driver.saveState(spec, fileOf(spec), signal, () => this.note(instance, true));
   }
 
@@ -113,10 +114,6 @@ export class SavedMemory {
     if (!canKeepState(this.runtime.driver(instance.type))) return;
     if (instance.stateful) await this.note(instance, false);
     await rm(fileOf(spec), { force: true });
-  }
-
-  private async runningSpec(instance: InstanceRecord): Promise<InstanceSpec> {
-    return this.runtime.applied(instance.id) ?? (await this.specs.complete(instance));
   }
 
   private note({ id }: InstanceRecord, isKept: boolean): Promise<void> {

@@ -54,7 +54,7 @@ async function foreignMounts(dir: string, database: SourceDatabase | undefined):
   );
 }
 
-/** @param databases That of the source, and ours if an Incus is set up beside it. */
+/** @param databases The source's database, and ours if this machine already has one. */
 export async function fileSystemFindings(
   source: SourceServer,
   dir: string,

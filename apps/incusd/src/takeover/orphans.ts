@@ -18,7 +18,7 @@ export function instanceOf(argv: readonly string[], dir: string): string | undef
   return basename(dirname(log));
 }
 
-/** Nobody could stop them cleanly. @throws Fault `precondition`: instances run without the daemon that knows them */
+/** Only their daemon can stop instances cleanly. @throws Fault `precondition`: instances run, and their daemon does not */
 export function refuseOrphans(name: string, dir: string): void {
   const names = readdirSync('/proc')
     .filter((pid) => /^\d+$/.test(pid))

@@ -15,6 +15,7 @@ import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-vol
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../instance-runtime.js';
 import { extraDisks, rootDisk } from '../instance-spec.js';
+import { runningSpec } from '../running-spec.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { configChanges, hostNaming, withHostNames, withSocketId } from '../volatile-keys.js';
 import { liveStream } from './live-connections.js';
@@ -62,7 +63,7 @@ export class LiveMoves {
     { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void },
   ): Promise<void> {
     const driver = this.driverOf(instance);
-    const spec = await this.runningSpec(instance, driver);
+    const spec = await this.movableSpec(instance, driver);
     const open: Duplex[] = [];
     const connect: LiveConnect = async (name) => {
       const query = new URLSearchParams({ move: to.token, name });
@@ -98,7 +99,7 @@ export class LiveMoves {
     order: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void },
   ): Promise<InstanceSpec> {
     const driver = this.driverOf(instance);
-    const before = this.runtime.applied(instance.id) ?? (await this.specs.complete(instance));
+    const before = await runningSpec(this.runtime, this.specs, instance);
     const spec = await this.specs.complete(after);
     await driver.copyLive(before, spec, { ...order, disks: [rootDisk(after.expandedDevices)[0]] });
     return spec;
@@ -147,8 +148,8 @@ export class LiveMoves {
   }
 
   /** @throws Fault `invalid` when something of it cannot go along */
-  private async runningSpec(instance: InstanceRecord, driver: LiveMoving): Promise<InstanceSpec> {
-    const spec = this.runtime.applied(instance.id) ?? (await this.specs.complete(instance));
+  private async movableSpec(instance: InstanceRecord, driver: LiveMoving): Promise<InstanceSpec> {
+    const spec = await runningSpec(this.runtime, this.specs, instance);
     const obstacle = driver.liveObstacle(spec);
     if (obstacle !== undefined) throw invalid(`The instance cannot move while it runs: ${obstacle}`);
     return spec;
