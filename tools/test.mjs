@@ -1,9 +1,9 @@
 /**
  * `npm test`: everything, in the order in which failing early helps most. Ends with one line `N passed, N failed`.
  * `npm test -- --only unit,system` runs some stages, `--match moves` the test files with that in their path; `--fast` is
- * `npm run check`: of the unit tests, the ones that what is not committed yet can break.
+ * `npm run check`: of the unit tests, the ones that are not committed yet or lie beside such a file (`x.test.ts` for `x.ts`).
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -55,7 +55,7 @@ const STAGES = [
   { name: 'layers', fast: true, run: () => command(['npm', 'run', '--silent', 'layers']) },
   { name: 'generated', fast: true, run: () => command(['npm', 'run', '--silent', 'gen', '--', '--check']) },
   { name: 'lock file', fast: true, run: () => command([process.execPath, 'tools/complete-lock.mjs', '--check']) },
-  { name: 'unit', fast: true, jobs: () => (fast ? [['--onlyChanged']] : unitTests()) },
+  { name: 'unit', fast: true, jobs: () => (fast ? testsOfChanges() : unitTests()) },
   { name: 'simulation', fast: false, jobs: () => files('test/simulation') },
   { name: 'conformance', fast: false, jobs: () => files('test/conformance') },
   // Few and long: after the others, most lanes would have nothing left to do.
@@ -156,6 +156,16 @@ function unitTests(count = 8) {
   return Array.from({ length: count }, (_, at) => [`--shard=${at + 1}/${count}`]);
 }
 
+/** Not all that import a changed file: most slices of the daemon import every driver, and together they take ten minutes. */
+function testsOfChanges() {
+  const git = (...args) => execFileSync('git', [...args, '-z', '--', 'apps', 'libs', 'tools'], { cwd: root, encoding: 'utf8' }).split('\0');
+  const changed = [...git('diff', 'HEAD', '--name-only'), ...git('ls-files', '--others', '--exclude-standard')];
+  const tests = changed.map((file) => file.replace(/(\.test)?\.(ts|mjs)$/, '.test.ts'));
+  return [...new Set(tests)]
+    .filter((file) => file.endsWith('.test.ts') && existsSync(join(root, file)))
+    .map((file) => ['--runTestsByPath', file]);
+}
+
 /** A process for each, the largest first: what takes long should not begin last. */
 function files(folder) {
   return readdirSync(join(root, folder), { recursive: true })
@@ -241,10 +251,7 @@ async function jest(project, extra, triesLeft = 2) {
     console.log(`Node itself crashed (${signal}) while it ran tests of ${project}: once more`);
     return jest(project, extra, triesLeft - 1);
   }
-  // Where nothing was to be run nothing is reported.
-  if (!existsSync(report)) {
-    return { passed: 0, failed: status === 0 && extra.includes('--onlyChanged') ? 0 : 1, pending: 0, files: [] };
-  }
+  if (!existsSync(report)) return { passed: 0, failed: 1, pending: 0, files: [] };
   const result = JSON.parse(readFileSync(report, 'utf8'));
   const took = result.testResults.map(({ name, startTime, endTime }) => [relative(root, name), (endTime - startTime) / 1000]);
   lengths.set(project, new Map([...(lengths.get(project) ?? []), ...took]));
