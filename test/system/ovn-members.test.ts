@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { messageOf } from '@incus/base/fault.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { OvnMachines } from '../fixtures/ovn-machines.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
-import { until } from '../fixtures/until.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 /** A network of OVN across three machines with tunnels between them. Needs root and Debian's packages of OVN. */
 
@@ -25,6 +26,10 @@ const missing = ovnMissing();
   const addressOf = (at: number): string => /10\.118\.0\.\d+/.exec(inside(at, 'ip', '-4', 'addr', 'show', 'eth0'))?.[0] ?? '';
   const reaches = (at: number, address: string): boolean =>
     daemon(at).incus(['exec', `c${at}`, '--', 'ping', '-c', '1', '-W', '1', address]).status === 0;
+
+  const explain = (cause: unknown): never => {
+    throw new Error(`${messageOf(cause)}\n${machines.describe()}`);
+  };
 
   beforeAll(async () => {
     if (machinesAreUsable()) process.env['INCUS_AGENT_PATH'] = machineFiles().agents;
@@ -54,11 +59,12 @@ const missing = ovnMissing();
     const blue = ['network=wan', 'ipv4.address=10.118.0.1/24', 'ipv4.nat=true', 'ipv6.address=none'];
     daemon(0).ok(['network', 'create', 'blue', '--type=ovn', ...blue]);
     for (const [at, name] of NAMES.entries()) daemon(0).ok(['launch', 'box', `c${at}`, '--network', 'blue', '--target', name]);
-    for (const at of NAMES.keys()) await until(() => addressOf(at) !== '', 30_000, 'an address');
+    for (const at of NAMES.keys()) await until(() => addressOf(at) !== '', 30_000, 'an address').catch(explain);
   });
 
   afterAll(async () => {
-    for (const each of daemons) await each.dispose();
+    // The first deletes what the cluster has. Without a quorum, the last would wait for every answer.
+    for (const [at, each] of daemons.entries()) await (at === 0 ? each.dispose() : each.discard());
     await machines.stop();
     await stack.stop();
     rmSync(images, { recursive: true });
@@ -79,17 +85,26 @@ const missing = ovnMissing();
     const options = ['-d', 'root,size=200MiB', '-c', 'security.secureboot=false', '-c', 'migration.stateful=true'];
     daemon(0).ok(['launch', 'tiny', 'v1', '--vm', '--network', 'blue', '--target', 'one', ...options]);
     const inGuest = (...command: readonly string[]): string => daemon(0).ok(['exec', 'v1', '--', ...command]);
-    await until(() => daemon(0).incus(['exec', 'v1', '--', 'true']).status === 0, 120_000, 'the agent');
+    await until(() => daemon(0).incus(['exec', 'v1', '--', 'true']).status === 0, 120_000, 'the agent', SLOW_POLL_MS);
     inGuest('sh', '-c', 'echo kept >/tmp/file');
     const address = (): string => /10\.118\.0\.\d+/.exec(inGuest('ip', '-4', 'addr', 'show', 'eth0'))?.[0] ?? '';
-    await until(() => address() !== '', 30_000, 'an address');
+    await until(() => address() !== '', 30_000, 'an address').catch(explain);
     const before = address();
     await until(() => reaches(2, before), 15_000, 'the machine');
     const ports = (): string[] => stack.nbctl('--bare', '--columns=_uuid', 'list', 'logical_switch_port').split('\n').toSorted();
     const known = ports();
-    daemon(0).ok(['move', 'v1', '--target', 'two']);
+    const uuid = daemon(0).ok(['config', 'get', 'v1', 'volatile.uuid']).trim();
+    const moved = daemon(0).incusInBackground(['move', 'v1', '--target', 'two']);
+    // Until the guest runs there, the target must not draw its packets.
+    await until(() => vsctl(stack, 'two', 'list', 'interface').includes(uuid), 30_000, 'the port at the target', SLOW_POLL_MS);
+    expect(JSON.parse(daemon(1).ok(['query', '/1.0/instances/v1']))).toMatchObject({ location: 'two' });
+    expect(await moved).toBe(0);
     expect(ports()).toEqual(known);
-    await until(() => reaches(2, before), 15_000, 'the machine where it is now');
+    await until(() => reaches(2, before), 15_000, 'the machine where it is now').catch(explain);
+    // A switch that waits for an interface opens it while it is being set up, and can leave it down.
+    const link = daemon(0).ok(['config', 'get', 'v1', 'volatile.eth0.host_name']).trim();
+    expect(machines.log(1, 'ovs-vswitchd')).toContain(`added interface ${link}`);
+    expect(machines.log(1, 'ovs-vswitchd')).not.toContain(`could not open network device ${link}`);
     expect([inGuest('cat', '/tmp/file'), address()]).toEqual(['kept\n', before]);
     for (const isConnected of [false, true]) {
       daemon(0).ok(['config', 'device', 'set', 'v1', 'eth0', `connected=${isConnected}`]);
@@ -115,7 +130,7 @@ const missing = ovnMissing();
     const address = addressOf(to);
     const tunnel = ['protocol=vxlan', 'id=9', 'interface=br-phy'].map((option) => `tunnel.far.${option}`);
     daemon(0).ok(['network', 'set', 'blue', ...tunnel]);
-    const tunnelled = (): string => NAMES.filter((name) => portsOf(stack, name).includes('blue-far-0')).join();
+    const tunnelled = (): string => NAMES.filter((name) => vsctl(stack, name, 'list-ports', 'br-int').includes('blue-far-0')).join();
     await until(() => tunnelled() === NAMES[dead], 10_000, 'the tunnel at the gateway alone');
     const pings = daemon(from).incusInBackground([
       'exec',
@@ -138,6 +153,5 @@ const missing = ovnMissing();
   });
 });
 
-/** Of the integration bridge of a machine. */
-const portsOf = (stack: OvnStack, name: string): string[] =>
-  execFileSync('ovs-vsctl', [`--db=unix:${stack.dir}/${name}.sock`, 'list-ports', 'br-int'], { encoding: 'utf8' }).split('\n');
+const vsctl = (stack: OvnStack, machine: string, ...args: readonly string[]): string =>
+  execFileSync('ovs-vsctl', [`--db=unix:${stack.dir}/${machine}.sock`, ...args], { encoding: 'utf8' });

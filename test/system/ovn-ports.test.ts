@@ -211,6 +211,21 @@ const setA = (options: string): string => ok(`config device set a eth0 ${options
     expect(column('logical_router', 'options')).toContain('mcast_relay=true');
   });
 
+  test('a container keeps its link when the switch writes back the flags that it read before the link was up', async () => {
+    const isUp = (): boolean => /[<,]UP[,>]/.test(spawnSync('ip', ['link', 'show', 'late0'], { encoding: 'utf8' }).stdout);
+    ok('create box late --network blue --device eth0,host_name=late0');
+    const resume = stack.pauseSwitch();
+    const started = daemon.incusInBackground(['start', 'late']);
+    try {
+      await until(isUp, 10_000, 'the interface');
+      sh('ip link set late0 down');
+    } finally {
+      resume();
+    }
+    expect([await started, isUp()]).toEqual([0, true]);
+    ok('delete --force late');
+  });
+
   test('an interface that the host itself uses is refused as uplink', () => {
     sh('ip tuntap add dev ownup0 mode tap; ip addr add 10.121.0.2/24 dev ownup0');
     try {

@@ -1,6 +1,6 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { listItems } from '@incus/api/go-text.js';
-import { type OvsdbConnection, type OvsdbOperation, type OvsdbRemote, whereIs, withOvsdb } from './ovsdb-connection.js';
+import { OvsdbConflict, type OvsdbConnection, type OvsdbOperation, type OvsdbRemote, whereIs, withOvsdb } from './ovsdb-connection.js';
 import { mapEntries, ovsdbMap, ovsdbSet, ovsdbUuid, type OvsdbRow, referredRows } from './ovsdb-values.js';
 
 const DATABASE = 'Open_vSwitch';
@@ -19,7 +19,10 @@ export interface Chassis {
   readonly borrowed: readonly string[];
 }
 
-/** A port of a bridge, for an interface of the host that may not exist yet. */
+/** How long to wait until the switch has opened an interface, in milliseconds. */
+const OPEN_MS = 10_000;
+
+/** A port of a bridge, for an interface of the host. */
 export interface SwitchPort {
   readonly bridge: string;
   /** Of the interface. */
@@ -96,9 +99,25 @@ export class OpenVSwitch {
     });
   }
 
-  /** Also one that was on another bridge. */
+  /**
+   * Also one that was on another bridge. Set the interface up or down first: when a switch in user space opens it, it reads the flags
+   * and writes them back, which undoes a change in between. If the interface does not exist yet, see {@link untilOpened}.
+   */
   attach(port: SwitchPort): Promise<void> {
     return this.with((connection) => addPort(connection, port));
+  }
+
+  /** Resolves when the switch no longer writes the flags of an interface that was created after its port. */
+  untilOpened({ bridge, name }: SwitchPort): Promise<void> {
+    return this.with(async (connection) => {
+      const [row] = await select(connection, 'Bridge', 'name', bridge);
+      if (row?.['datapath_type'] !== 'netdev') return;
+      const wait = { op: 'wait', timeout: OPEN_MS, table: 'Interface', columns: ['name'], until: '==', rows: [{ name }] };
+      await transact(connection, [{ ...wait, where: [...whereIs('name', name), ['ofport', '>', 0]] }]).catch((error: unknown) => {
+        // The switch does not run. When it starts, it reads the flags that the interface has then.
+        if (!(error instanceof OvsdbConflict)) throw error;
+      });
+    });
   }
 
   /** Interfaces whose logical ports begin so. */

@@ -11,6 +11,7 @@ import type { MadeSources } from './made-sources.js';
 import { innerLines } from '../nics/routed-addresses.js';
 import { mountTarget } from './mount-target.js';
 import type { NicLimits } from '../nics/nic-limits.js';
+import { bindPort } from '../nics/ovn-ports.js';
 
 /** Options a bind mount has no use for: what they say is so anyway. */
 const IMPLIED_OPTIONS: ReadonlySet<string> = new Set([
@@ -118,6 +119,7 @@ export class LiveDevices {
     await this.hostSide.change(undefined, nic);
     await ipBatch([`link add ${nic.hostName}${mtu} type veth peer ${inner}`, ...placingLines(nic)]);
     await runHostCommands(nic);
+    await bindPort(nic);
     await this.configure(nic);
     await this.limits.set(nic, undefined);
   }

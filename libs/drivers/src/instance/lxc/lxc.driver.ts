@@ -57,6 +57,7 @@ import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
 import { mountsAtStart } from './mount-target.js';
 import { NicLimits } from '../nics/nic-limits.js';
+import { bindPort } from '../nics/ovn-ports.js';
 import { MadeSources } from './made-sources.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { execInside } from './lxc-exec.js';
@@ -157,6 +158,8 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     try {
       const cpus = this.chooseCpus(spec);
       await this.hostSide(spec).prepare(spec.nics);
+      // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
+      for (const nic of spec.nics) await bindPort(nic);
       for (const mount of spec.mounts) await this.sources.make(mount);
       const resolved = { ...spec, mounts: mountsAtStart(spec.rootfsPath, spec.mounts) };
       await startContainer(this.paths, facts, resolved, cpus === undefined ? undefined : formatCpuset(cpus));

@@ -9,6 +9,7 @@ import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/nic
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { applySourceFilter, clearSourceFilters } from '../../network/source-filter.js';
 import type { NicSpec } from '../driver.js';
+import { bindPort, confirmLink } from './ovn-ports.js';
 import { releaseVlan, requireVlan } from './parent-vlans.js';
 import { answerFor, prepareUplink, type Proxied, proxiedBy, single, stopAnswering } from './routed-addresses.js';
 import { type FunctionSettings, functionSettings, prepareFunction, restoreFunction } from './virtual-functions.js';
@@ -77,7 +78,7 @@ export class NicHostSide {
     this.network = join(runDir, key, 'network');
   }
 
-  /** Before the interfaces exist: none of them ever passes a packet without its rules. */
+  /** Before the interfaces exist: none of them ever passes a packet without its rules. The caller binds ports of OVN. */
   async prepare(nics: readonly NicSpec[]): Promise<void> {
     await this.note(nics);
     for (const nic of nics) await this.appear(nic);
@@ -88,6 +89,7 @@ export class NicHostSide {
   /** The instance runs. */
   async started(nics: readonly NicSpec[], pid: number): Promise<void> {
     if (nics.some(({ kind }) => kind === 'physical')) await holdNetwork(pid, this.network);
+    for (const nic of nics) await confirmLink(nic);
   }
 
   /** What a new interface finds on the host. */
@@ -103,7 +105,6 @@ export class NicHostSide {
     if (nic.rules !== undefined) await applyNicFilter({ ...nic, ...nic.rules, instanceKey: this.key });
     await changeRoutes([], bridgeRoutes(nic));
     await answerFor(proxiedBy(nic));
-    await attach(nic);
   }
 
   /** Notes what there may be: while a change is under way, what was and what is to be. */
@@ -136,7 +137,7 @@ export class NicHostSide {
     await changeRoutes(before === undefined ? [] : bridgeRoutes(before), after === undefined ? [] : bridgeRoutes(after));
     if (JSON.stringify(before?.ovnPort) === JSON.stringify(after?.ovnPort) && before?.hostName === after?.hostName) return;
     if (before?.ovnPort !== undefined) await new OpenVSwitch({ addresses: before.ovnPort.openVSwitch }).detach(before.hostName);
-    if (after !== undefined) await attach(after);
+    if (after !== undefined) await bindPort(after);
   }
 
   /** Safe to repeat, and where there was nothing. */
@@ -169,11 +170,6 @@ export class NicHostSide {
       [],
     );
   }
-}
-
-/** The interface itself may come later: Open vSwitch waits for it. */
-async function attach({ ovnPort, hostName }: NicSpec): Promise<void> {
-  if (ovnPort !== undefined) await new OpenVSwitch({ addresses: ovnPort.openVSwitch }).attach({ ...ovnPort, name: hostName });
 }
 
 /** What the instance may call itself towards the host. */

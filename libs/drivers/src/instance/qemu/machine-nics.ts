@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
 import { ipBatch } from '../../host/ip.js';
@@ -8,6 +9,7 @@ import type { NicSpec } from '../driver.js';
 import { movingLines } from '../nics/host-interface.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
 import { NicLimits } from '../nics/nic-limits.js';
+import { addUnboundPort, bindPort, type OvnPort } from '../nics/ovn-ports.js';
 import type { LiveMachine } from './live-machine.js';
 import type { ReadyNic } from './qemu-nics.js';
 import { makeTap, openTap, removeTaps } from './tap-devices.js';
@@ -15,6 +17,15 @@ import { makeTap, openTap, removeTaps } from './tap-devices.js';
 interface MadeNics {
   readonly nics: readonly ReadyNic[];
   readonly descriptors: readonly number[];
+}
+
+interface StartOptions {
+  /** The host's kernel moves packets itself. */
+  readonly isInKernel: boolean;
+  /** The first open file that QEMU gets with its start. */
+  readonly firstDescriptor: number;
+  /** The guest runs on another member until {@link MachineNics.arrive}. */
+  readonly isArriving: boolean;
 }
 
 /** Interfaces of the host itself are passed as hardware: see `PassedFunctions`. */
@@ -25,6 +36,8 @@ export class MachineNics {
   private readonly hostSide: NicHostSide;
   private readonly limits: NicLimits;
   private readonly file: string;
+  /** Lists the ports of OVN that wait for an arriving guest. */
+  private readonly unbound: string;
 
   constructor(
     runDir: string,
@@ -33,14 +46,11 @@ export class MachineNics {
     this.hostSide = new NicHostSide(runDir, key);
     this.limits = new NicLimits(runDir, key);
     this.file = join(runDir, key, 'taps.json');
+    this.unbound = join(runDir, key, 'unbound-ports.json');
   }
 
-  /**
-   * For a start.
-   * @param isInKernel Whether the host's kernel moves packets itself.
-   * @param firstDescriptor That QEMU gets with its start. @returns Also the open files it is to get, which the caller closes.
-   */
-  async make(all: readonly NicSpec[], isInKernel: boolean, firstDescriptor: number): Promise<MadeNics> {
+  /** For a start. @returns Also the open files that QEMU is to get, which the caller closes. */
+  async make(all: readonly NicSpec[], { isInKernel, firstDescriptor, isArriving }: StartOptions): Promise<MadeNics> {
     const nics = all.filter(hasTap);
     await this.note(nics);
     await this.hostSide.prepare(nics);
@@ -48,11 +58,23 @@ export class MachineNics {
     for (const spec of nics) {
       const ifname = this.nameOf(spec);
       await this.makeOne(spec);
+      await (isArriving ? addUnboundPort(spec) : bindPort(spec));
       // QEMU opens the others by name, while it still may.
       const tap = spec.kind === 'macvlan' ? { fd: String(firstDescriptor + descriptors.push(openTap(spec, ifname)) - 1) } : { ifname };
       ready.push({ spec, tap, isInKernel });
     }
+    if (isArriving)
+      await writeNote(
+        this.unbound,
+        nics.map(({ hostName, ovnPort }) => ({ hostName, ovnPort })),
+      );
     return { nics: ready, descriptors };
+  }
+
+  /** The guest runs here from now on. Safe to repeat, and for one that never was elsewhere. */
+  async arrive(): Promise<void> {
+    for (const port of (await readNote<OvnPort[]>(this.unbound)) ?? []) await bindPort(port);
+    await rm(this.unbound, { force: true });
   }
 
   /** Changes the interfaces of a running guest. */
@@ -79,6 +101,7 @@ export class MachineNics {
   /** Safe to repeat, and where there was nothing. */
   async clear(): Promise<void> {
     await removeTaps((await readNote<string[]>(this.file)) ?? []);
+    await rm(this.unbound, { force: true });
     await this.limits.end();
     await this.hostSide.clear();
   }
@@ -86,6 +109,7 @@ export class MachineNics {
   private async plug(nic: NicSpec, live: LiveMachine): Promise<void> {
     await this.hostSide.change(undefined, nic);
     await this.makeOne(nic);
+    await bindPort(nic);
     await live.addNic(nic, openTap(nic, this.nameOf(nic)));
     if (nic.isDisconnected === true) await live.setLink(nic);
   }

@@ -221,6 +221,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     }
     await machine.monitor.run('cont');
     await keepArrivedTpm(spec);
+    await this.nicsOf(spec).arrive();
     await rm(join(filesOf(this.paths, spec.key).folder, MOVING), { force: true });
     void this.links.restore(machine, spec);
     return { pid: machine.process.pid };
@@ -291,7 +292,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     isArriving = false,
   ): Promise<StartedMachine & { readonly agent: AgentDevices | undefined }> {
     const helpers = this.helpersOf(spec);
-    const making = this.nicsOf(spec).make(spec.nics, parts.host.hasVhostNet, FIRST_DESCRIPTOR);
+    const making = this.nicsOf(spec).make(spec.nics, { isInKernel: parts.host.hasVhostNet, firstDescriptor: FIRST_DESCRIPTOR, isArriving });
     const preparing = this.agents?.prepare(spec);
     // Where one fails, the other is over before anything is cleaned up.
     await Promise.allSettled([making, preparing]);

@@ -50,8 +50,8 @@ export async function connectExternal(openVSwitch: OpenVSwitch, { bridge, prefix
       });
     if (link === undefined && tunnel !== undefined) await ipBatch([`link add name ${name} type ${tunnel}`]);
     const made = link === undefined ? (tunnel ?? 'true') : known?.made;
-    await openVSwitch.attach({ bridge, name, logicalPort: `${prefix}${name}`, made });
     await ipBatch([`link set dev ${name} up`]);
+    await openVSwitch.attach({ bridge, name, logicalPort: `${prefix}${name}`, made });
   }
   return missing;
 }
