@@ -2,9 +2,10 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text as allText } from 'node:stream/consumers';
 import { TestDaemon } from '../fixtures/daemon.js';
 
 /**
@@ -89,6 +90,28 @@ let daemon: TestDaemon;
     const env = { ...process.env, INCUS_DIR: daemon.dir, INCUS_CONF: join(daemon.dir, 'client-ours') };
     const { stderr } = spawnSync('sh', ['-c', `${join(ROOT, 'bin/incus')} info | head -1`], { env, encoding: 'utf8' });
     expect(stderr).toBe('');
+  });
+
+  test('say that the daemon is gone when it ends after it has accepted a change', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'incus-ts-gone-'));
+    const socketPath = join(folder, 'unix.socket');
+    const relay = createServer((incoming, outgoing) => {
+      const { method, url: path, headers } = incoming;
+      if (method !== 'GET') relay.close();
+      const passed = request({ socketPath: join(daemon.dir, 'unix.socket'), method, path, headers, agent: false }, (answer) =>
+        answer.pipe(outgoing.writeHead(answer.statusCode ?? 500, { ...answer.headers, connection: 'close' })),
+      );
+      incoming.pipe(passed);
+    });
+    try {
+      await once(relay.listen(socketPath), 'listening');
+      const env = { ...process.env, INCUS_DIR: folder, INCUS_CONF: join(daemon.dir, 'client-ours'), INCUS_QUICK: 'only' };
+      const client = spawn(join(ROOT, 'bin/incus'), ['create', '--empty', 'c3'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+      expect(await allText(client.stderr)).toContain(`The incus daemon doesn't appear to be started (socket path: ${socketPath})`);
+    } finally {
+      relay.close();
+      rmSync(folder, { recursive: true });
+    }
   });
 
   test('name a server that does not answer, and end by Ctrl-C', async () => {

@@ -1,22 +1,10 @@
 import { Agent, request as httpRequest } from 'node:http';
 import type { IncomingMessage } from 'node:http';
-import { ConnectError } from './api-error.js';
 import { exchange, exchangeUpgrade } from './http-exchange.js';
 import type { Transport, TransportRequest, Upgraded } from './transport.js';
+import { connectFailure } from './unix-failure.js';
 
 export { defaultUnixAddress, type UnixAddress, whyNoSocket } from './unix-address.js';
-
-function connectFailure(error: unknown, path: string): unknown {
-  switch ((error as NodeJS.ErrnoException).code) {
-    case 'ENOENT':
-    case 'ECONNREFUSED':
-      return new ConnectError(`The incus daemon doesn't appear to be started (socket path: ${path})`, { cause: error });
-    case 'EACCES':
-      return new ConnectError(`You don't have the needed permissions to talk to the incus daemon (socket path: ${path})`, { cause: error });
-    default:
-      return error;
-  }
-}
 
 export class UnixTransport implements Transport {
   readonly baseUrl = 'http://unix.socket';

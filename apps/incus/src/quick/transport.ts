@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Transport, TransportRequest, Upgraded } from '@incus/client/transport.js';
+import { connectFailure } from '@incus/client/unix-failure.js';
 import { QuickBuffer } from './bytes.js';
 import { Connection } from './connection.js';
 import { host, needNode } from './host.js';
@@ -48,8 +49,11 @@ export class UnixTransport implements Transport {
 function connected(path: string): Connection {
   try {
     return new Connection(host.connect(path));
-  } catch {
-    return needNode(`the reason why ${path} does not answer`);
+  } catch (error) {
+    const failure = connectFailure(error, path);
+    // Node words the rare errors; once a change is sent, it cannot take over.
+    if (failure === error) host.handOver();
+    throw failure;
   }
 }
 
