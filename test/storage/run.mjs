@@ -111,7 +111,7 @@ async function compareSpeed() {
     if (!times.has(name)) times.set(name, { ours: [], stock: [] });
     times.get(name)[server].push(ms);
   };
-  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], 5];
+  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], 11];
   const isDone = await speedInMachine(pools, modulesOf(pools), { stock: join(cache, 'stock-incus'), rounds, onTime });
   const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1];
   const rows = [...times].map(

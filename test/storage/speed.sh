@@ -29,7 +29,9 @@ for kind in $KINDS; do
     client "$server" delete first
   done
   for round in $(seq "$ROUNDS"); do
-    for server in ours stock; do
+    # The first one also pays for what udev still does after the other.
+    if ((round % 2)); then order='ours stock'; else order='stock ours'; fi
+    for server in $order; do
       timed "$server" 'launch' launch busybox c1 --storage "$server-$kind"
       timed "$server" 'snapshot create' snapshot create c1 one
       timed "$server" 'copy' copy c1 c2 --instance-only

@@ -33,6 +33,8 @@ export interface InstanceVolumeSnapshots {
   path(volume: InstanceVolume, snapshot: string): Promise<string>;
   /** The copy on disk and the link `containers-snapshots/KEY`. Undoes itself on failure. */
   create(volume: InstanceVolume, snapshot: string, signal: AbortSignal, fill?: Fill): Promise<void>;
+  /** Whether the instance can go on during {@link create}. */
+  isAtomic(volume: InstanceVolume): Promise<boolean>;
   /** @throws Fault when the new name is taken. */
   rename(volume: InstanceVolume, snapshot: string, newName: string): Promise<void>;
   /** Copy and, with the last one, folder and link. Safe to repeat. */

@@ -81,6 +81,13 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     });
   }
 
+  async isAtomic(volume: InstanceVolume): Promise<boolean> {
+    // A virtual machine has its disk and its files in two volumes.
+    if (volume.type !== 'container') return false;
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    return (await driver.snapshotsAtomically?.(spec)) === true;
+  }
+
   async rename(volume: InstanceVolume, snapshot: string, newName: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.renameSnapshot(spec, snapshotRef(volume, snapshot), newName);

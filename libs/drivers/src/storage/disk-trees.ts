@@ -62,6 +62,7 @@ export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): Vo
  */
 export class TreesWithDisks implements Trees, TreeLimits {
   readonly clonesAtOnce: boolean;
+  readonly snapshotsAtomically: boolean;
   /** Trees in the making that will be disks. */
   private readonly bare = new Set<string>();
   /** What trees in the making will be, where that is known. */
@@ -74,6 +75,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     private readonly limits: TreeLimits,
   ) {
     this.clonesAtOnce = files.clonesAtOnce;
+    this.snapshotsAtomically = files.snapshotsAtomically === true;
   }
 
   async make(path: string, volume?: VolumeSpec): Promise<void> {

@@ -165,6 +165,8 @@ export interface StorageDriver {
   listSnapshots(pool: PoolSpec, volume: VolumeRef): Promise<string[]>;
   /** The volume as it is now, or as `source` is, or filled anew. Whole or not at all. @throws Fault `conflict` when there is one of that name. */
   createSnapshot(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal, source?: CopySource | Fill): Promise<void>;
+  /** Whether {@link createSnapshot} sees all files of a volume at one instant, so that their writers need not be frozen. Default: no. */
+  snapshotsAtomically?(pool: PoolSpec): Promise<boolean>;
   renameSnapshot(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void>;
   /** Lets `work` change the files of a snapshot: for a takeover, which knows that something about them is wrong. Safe to repeat. */
   rewriteSnapshot(pool: PoolSpec, snapshot: SnapshotRef, work: (directory: string) => Promise<void>): Promise<void>;

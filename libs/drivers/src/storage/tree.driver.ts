@@ -340,6 +340,10 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     return this.snapshots.create(pool, snapshot, source ?? { pool, from: { type, diskName } }, signal);
   }
 
+  async snapshotsAtomically(pool: PoolSpec): Promise<boolean> {
+    return (await this.open(pool)).trees.snapshotsAtomically === true;
+  }
+
   renameSnapshot(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     return this.snapshots.rename(pool, from, newName);
   }

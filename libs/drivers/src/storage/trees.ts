@@ -25,6 +25,8 @@ export interface Trees {
   cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** Whether a clone takes the same short time whatever it holds. */
   readonly clonesAtOnce: boolean;
+  /** Whether a snapshot shows all files at one instant, even while they are being written. */
+  readonly snapshotsAtomically?: boolean;
   /** Whether a clone of this tree is complete after one step, so that it needs no temporary name. */
   clonesAtomically?(from: string): Promise<boolean>;
   /** A finished copy that nobody can write to, made in one step. False: this source takes several, and nothing was done. */

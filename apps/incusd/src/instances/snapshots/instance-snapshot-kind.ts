@@ -132,15 +132,16 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     return this.volumes.exists(this.specs.volumeOf(instance), name);
   }
 
-  copy(
+  async copy(
     caller: Caller | undefined,
     instance: InstanceRecord,
     { name, stateful }: Pick<WantedSnapshot, 'name' | 'stateful'>,
     signal: AbortSignal,
   ): Promise<void> {
-    const copyDisks = (): Promise<void> => this.volumes.create(this.specs.volumeOf(instance), name, signal);
-    if (!stateful) return this.copies.still(caller, instance, copyDisks);
-    return this.memory.copy(instance, signal, copyDisks);
+    const volume = this.specs.volumeOf(instance);
+    const copyDisks = (): Promise<void> => this.volumes.create(volume, name, signal);
+    if (stateful) return this.memory.copy(instance, signal, copyDisks);
+    return (await this.volumes.isAtomic(volume)) ? copyDisks() : this.copies.still(caller, instance, copyDisks);
   }
 
   renameCopy(instance: InstanceRecord, name: string, newName: string): Promise<void> {

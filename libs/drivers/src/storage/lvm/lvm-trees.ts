@@ -57,12 +57,14 @@ const SYNC_MS = 3600 * 1000;
  */
 export class LvmTrees implements FileTrees, TreeLimits {
   readonly clonesAtOnce: boolean;
+  readonly snapshotsAtomically: boolean;
 
   constructor(
     protected readonly pool: PlacedPool,
     protected readonly copier: Copier,
   ) {
     this.clonesAtOnce = isThin(pool);
+    this.snapshotsAtomically = isThin(pool);
   }
 
   async make(path: string, volume?: VolumeSpec): Promise<void> {

@@ -45,6 +45,7 @@ const MOUNTING = ['-o', 'mountpoint=legacy', '-o', 'canmount=noauto'];
  */
 export class ZfsTrees implements FileTrees {
   readonly clonesAtOnce = true;
+  readonly snapshotsAtomically = true;
   /** Whether any dataset may be zoned or have children. Other pools save a command per step. */
   private hasDelegated = false;
   /** Whether anything is kept only for its clones. */
