@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CUSTOM_DISK_LAYOUT, MACHINE_LAYOUT, packedParts, unpackParts } from '@incus/drivers/image/backup-layout.js';
 import { packBackup } from '@incus/drivers/image/backup-pack.js';
@@ -53,6 +54,15 @@ export async function machinesAreClones(bed: Bed): Promise<void> {
   await bed.driver.deleteImage(bed.pool, image.fingerprint);
   assert.deepEqual([await bed.read(MACHINE), await bed.read(other)], ['mine', '']);
   assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
+  await bed.removeVolume(other);
+  const unified = { fingerprint: randomBytes(32).toString('hex'), metadataPath: join(folder, 'unified.tar'), rootfsPath: undefined };
+  await rename(packed, join(folder, 'rootfs.img'));
+  execFileSync('tar', ['--create', '--file', unified.metadataPath, '--directory', folder, 'metadata.yaml', 'rootfs.img']);
+  await bed.driver.createVolumeFromImage(bed.pool, other, unified, ignore, never);
+  await bed.driver.settled(bed.pool);
+  assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
+  assert.equal(existsSync(join(bed.pool.path, 'images', unified.fingerprint)), bed.pool.config['lvm.use_thinpool'] !== 'false');
+  await bed.driver.deleteImage(bed.pool, unified.fingerprint);
   await rm(folder, { recursive: true });
 }
 

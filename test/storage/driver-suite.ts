@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { existsSync, lstatSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, rm, stat } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { existsSync, lstatSync, readdirSync } from 'node:fs';
+import { copyFile, mkdir, mkdtemp, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
@@ -36,6 +37,8 @@ export const CASES: readonly Case[] = [
       await assert.rejects(bed.launch('one'), /already exists/);
       // Containers outlive the image that they were made of, and a new one unpacks it again.
       await bed.driver.settled(bed.pool);
+      // In a thick pool it would reserve a whole volume.
+      assert.equal(readdirSync(join(bed.pool.path, 'images')).length, bed.pool.config['lvm.use_thinpool'] === 'false' ? 0 : 1);
       await bed.driver.deleteImage(bed.pool, bed.place.image.fingerprint);
       assert.equal(await bed.read(one), 'mine');
       await bed.removeVolume(two);
@@ -132,6 +135,24 @@ export const CASES: readonly Case[] = [
       await bed.driver.restoreSnapshot(bed.pool, refOf(volume, 's'), never);
       await bed.driver.finishRestore(bed.pool, volume);
       await assert.rejects(bed.fill(volume, 30, 'more'), NO_SPACE);
+    },
+  },
+  {
+    name: 'a snapshot from a backup may hold more than its volume, and reserves no more than it needs',
+    needsLimits: true,
+    run: async (bed) => {
+      const volume = await bed.custom('default_v', { size: '16MiB' });
+      const bytesIn = async (name: string, mib: number): Promise<number> => {
+        const fill = (directory: string): Promise<void> =>
+          writeFile(join(directory, 'file'), randomBytes(mib * 1024 ** 2), { flush: true });
+        await bed.driver.createSnapshot(bed.pool, refOf(volume, name), never, fill);
+        const path = await bed.driver.reachSnapshot(bed.pool, refOf(volume, name));
+        assert.equal((await stat(join(path, 'file'))).size, mib * 1024 ** 2);
+        const { blocks, bsize } = await statfs(path);
+        return blocks * bsize;
+      };
+      const [small, large] = [await bytesIn('small', 1), await bytesIn('large', 20)];
+      if (bed.pool.config['lvm.use_thinpool'] === 'false') assert.ok(small <= 16 * 1024 ** 2 && large > small);
     },
   },
   {

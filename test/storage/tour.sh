@@ -12,10 +12,18 @@ incus image import /payload/image.tar.gz --alias busybox >/dev/null
 
 for kind in $KINDS; do
   echo "== $kind"
-  incus storage create "$kind" "$kind" size=2GiB
+  if [ "$kind" = lvm-thick ]; then options=(lvm size=3GiB lvm.use_thinpool=false); else options=("$kind" size=2GiB); fi
+  incus storage create "$kind" "${options[@]}"
   incus launch busybox c1 --storage "$kind" -d root,size=200MiB
   incus exec c1 -- sh -c 'echo one >/root/kept'
+  incus monitor --type=lifecycle --format=json >/mnt/events &
+  monitor=$!
+  until grep -q instance-updated /mnt/events; do incus config set c1 "user.monitor=$SECONDS"; done
   incus snapshot create c1 first
+  until grep -q instance-snapshot-created /mnt/events; do sleep 0.1; done
+  kill "$monitor"
+  # Only a snapshot that copies files freezes the container.
+  is "$(grep -c instance-paused /mnt/events || true)" "$([ "$kind" = lvm-thick ] && echo 1 || echo 0)"
   incus exec c1 -- sh -c 'echo two >/root/kept'
   incus copy c1 c2
   incus start c2

@@ -95,7 +95,8 @@ export class InstanceVolumesService implements InstanceVolumes {
       if (content === undefined || typeof content === 'function') await driver.createVolume(spec, wanted, signal, content);
       else await driver.createVolumeFromImage(spec, wanted, content, onProgress, signal);
       undo.add('remove the volume', () => driver.deleteVolume(spec, ref));
-      if (driver.showsImages && content !== undefined && typeof content !== 'function') await this.showImage(volume, content.fingerprint);
+      const isListed = driver.showsImages && driver.cachesImages?.(spec) !== false;
+      if (isListed && content !== undefined && typeof content !== 'function') await this.showImage(volume, content.fingerprint);
       await driver.prepareVolume(spec, ref, ownerUid);
       this.links.link(volume, driver.volumePath(spec, ref));
     });

@@ -96,6 +96,10 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return this.hasDisk(path) ? {} : ((await this.files.formatOf?.(path)) ?? {});
   }
 
+  reservedBytes(path: string): number | undefined {
+    return this.hasDisk(path) ? undefined : this.files.reservedBytes?.(path);
+  }
+
   async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
     if (this.hasDisk(path) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
     if (this.hasDisk(path)) await this.disks.configureDisk?.(this.placeOf(path), volume, before);

@@ -81,6 +81,8 @@ export interface StorageDriver {
   readonly remote: boolean;
   /** Unpacked images are volumes of the pool like others: listed, and told as its users. */
   readonly showsImages: boolean;
+  /** Whether this pool keeps unpacked images at all. Default: yes. */
+  cachesImages?(pool: PoolSpec): boolean;
   /** The usable configuration keys with defaults applied. @throws Fault `invalid` */
   validatePool(config: Readonly<Record<string, string>>): void;
   /** @param name Only for the text of the fault. */

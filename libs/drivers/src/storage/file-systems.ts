@@ -59,11 +59,17 @@ export function clearRoot(path: string): void {
 }
 
 /** Fills a new file system of `bytes`. @throws Fault `invalid` when the image does not fit */
-export async function copyImage(copier: Copier, image: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
+export const copyImage = (copier: Copier, image: string, path: string, bytes: number, signal: AbortSignal): Promise<void> =>
+  fitting(bytes, copier.copy(image, path, { signal }));
+
+export const isOutOfSpace = (error: unknown): boolean => /no space|disk space/i.test(messageOf(error));
+
+/** @param filling Writes an image into a new file system of `bytes`. @throws Fault `invalid` when it does not fit */
+export async function fitting(bytes: number, filling: Promise<void>): Promise<void> {
   try {
-    await copier.copy(image, path, { signal });
+    await filling;
   } catch (error) {
-    throw /no space|disk space/i.test(messageOf(error)) ? tooSmall(bytes) : error;
+    throw isOutOfSpace(error) ? tooSmall(bytes) : error;
   }
 }
 

@@ -5,6 +5,7 @@ import { invalid } from '@incus/base/fault.js';
 import { run } from '../host/process.js';
 import { unpackImage } from '../image/archive.js';
 import { corruptionOf } from '../image/corrupt-archive.js';
+import type { VolumeDisk } from './disk-file.js';
 import type { ImageFiles, ProgressReport, VolumeSpec } from './driver.js';
 import { SharedLock } from './shared-lock.js';
 import type { Trees } from './trees.js';
@@ -156,19 +157,12 @@ export class ImageCache {
     const path = join(this.staging, `image-${randomBytes(8).toString('hex')}`);
     await this.trees.makeApart(path, { type: 'image', diskName: nameOf(image), config: image.variant?.config ?? {} });
     try {
-      const startedMs = performance.now();
-      await unpackImage(image, path, {
-        signal,
-        disk: this.trees.disk(path),
-        onProgress: (readBytes, totalBytes) => onProgress(reportOf(readBytes, totalBytes, performance.now() - startedMs)),
-      });
+      await unpackInto(image, path, this.trees.disk(path), onProgress, signal);
       // Nobody but root may pass: the image can hold set-user-id programs that local users must not reach.
       await chmod(path, 0o100);
     } catch (error) {
       await this.trees.discard(path);
-      const damage = corruptionOf(error);
-      if (damage === undefined) throw error;
-      throw invalid(`The image is damaged: ${damage}. Delete it and import it again`);
+      throw error;
     }
     entry.path = path;
     this.inBackground(this.settle(entry, nameOf(image), path));
@@ -195,6 +189,28 @@ export class ImageCache {
       })
       .finally(() => this.background.delete(watched));
     this.background.add(watched);
+  }
+}
+
+/** Fills an empty tree. @throws Fault `invalid` for a damaged image */
+export async function unpackInto(
+  image: ImageFiles,
+  path: string,
+  disk: VolumeDisk,
+  onProgress: (report: ProgressReport) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const startedMs = performance.now();
+  try {
+    await unpackImage(image, path, {
+      signal,
+      disk,
+      onProgress: (readBytes, totalBytes) => onProgress(reportOf(readBytes, totalBytes, performance.now() - startedMs)),
+    });
+  } catch (error) {
+    const damage = corruptionOf(error);
+    if (damage === undefined) throw error;
+    throw invalid(`The image is damaged: ${damage}. Delete it and import it again`);
   }
 }
 

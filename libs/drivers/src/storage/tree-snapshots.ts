@@ -2,6 +2,7 @@ import { chmod, lstat, mkdir, readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault, notFound } from '@incus/base/fault.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from './driver.js';
+import { isOutOfSpace } from './file-systems.js';
 import type { Trees } from './trees.js';
 import type { VolumeFileServers } from './volume-file-servers.js';
 import {
@@ -51,12 +52,11 @@ export class TreeSnapshots {
     try {
       if (typeof source !== 'function' && (await trees.freeze(source, target))) return;
       const { type } = snapshot;
-      const volume = await this.formatOf(pool, snapshot);
       const take = async (staged: string): Promise<void> => {
         if (typeof source === 'function' && type !== 'custom') await chmod(staged, CLOSED);
         await trees.move(staged, target);
       };
-      await this.staged(pool, source, signal, take, volume);
+      await this.stagedLike(pool, snapshot, source, signal, take);
     } catch (error) {
       await removeIfEmpty(folder);
       throw error;
@@ -95,8 +95,9 @@ export class TreeSnapshots {
 
   async replace(pool: PoolSpec, target: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
     await this.requireFinished(pool, target);
-    const volume = source.pool.path === pool.path ? undefined : await this.formatOf(pool, target);
-    await this.staged(pool, source, signal, (staged) => this.swap(pool, target, staged), volume);
+    const take = (staged: string): Promise<void> => this.swap(pool, target, staged);
+    if (source.pool.path === pool.path) await this.staged(pool, source, signal, take);
+    else await this.stagedLike(pool, target, source, signal, take);
   }
 
   /** A finished tree takes the place of the volume's, which waits for {@link finishRestore} or {@link undoRestore}. */
@@ -158,10 +159,28 @@ export class TreeSnapshots {
     }
   }
 
-  /** Describes a tree that can take the place of the volume's. */
-  private async formatOf(pool: PoolSpec, { type, diskName, content }: VolumeRef): Promise<VolumeSpec> {
-    const config = (await (await this.treesOf(pool)).formatOf?.(volumePath(pool, { type, diskName }))) ?? {};
-    return { type, diskName, config, ...(content === undefined ? {} : { content }) };
+  /** As {@link staged}, in a tree that can take the place of the volume's. */
+  private async stagedLike(
+    pool: PoolSpec,
+    { type, diskName, content }: VolumeRef,
+    source: CopySource | Fill,
+    signal: AbortSignal,
+    take: (staged: string) => Promise<void>,
+  ): Promise<void> {
+    const trees = await this.treesOf(pool);
+    const path = volumePath(pool, { type, diskName });
+    const config = (await trees.formatOf?.(path)) ?? {};
+    const volume = { type, diskName, config, ...(content === undefined ? {} : { content }) };
+    const reserved = trees.reservedBytes?.(path);
+    if (reserved !== undefined && reserved < Number(config['size'])) {
+      try {
+        return await this.staged(pool, source, signal, take, { ...volume, config: { ...config, size: String(reserved) } });
+      } catch (error) {
+        // A snapshot may hold more than its volume does now.
+        if (!isOutOfSpace(error)) throw error;
+      }
+    }
+    await this.staged(pool, source, signal, take, volume);
   }
 
   /** What an earlier restore left may be the only good copy: the next start decides. */

@@ -18,7 +18,8 @@ import type {
   VolumeSpec,
   VolumeType,
 } from './driver.js';
-import { ImageCache, type ImageVariant } from './image-cache.js';
+import { fitting } from './file-systems.js';
+import { ImageCache, type ImageVariant, unpackInto } from './image-cache.js';
 import { TreeTransfer } from './transport/tree-transfer.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferableVolumes, type TransferType } from './transport/volume-transfer.js';
 import { moveIfNeeded, TreeSnapshots } from './tree-snapshots.js';
@@ -78,6 +79,8 @@ export interface TreeBackEnd {
   readonly version: string;
   readonly poolRules: Rules;
   readonly volumeRules: Rules;
+  /** Whether unpacked images stay in the pool. Default: yes. */
+  cachesImages?(pool: PoolSpec): boolean;
   /** For volumes that cannot be clones of the plain unpacked image. */
   imageVariant?(pool: PoolSpec, volume: VolumeSpec): ImageVariant | undefined;
   /** See `StorageDriver.fillPool`. */
@@ -249,6 +252,10 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     });
   }
 
+  cachesImages(pool: PoolSpec): boolean {
+    return this.backEnd.cachesImages?.(pool) ?? true;
+  }
+
   async createVolumeFromImage(
     pool: PoolSpec,
     volume: VolumeSpec,
@@ -259,7 +266,23 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     invariant(/^[0-9a-f]{64}$/.test(image.fingerprint), 'a fingerprint is 64 hexadecimal digits');
     await this.staged(pool, volume, signal, async ({ images, trees, limits }, staged) => {
       const variant = this.backEnd.imageVariant?.(pool, volume);
-      await images.use({ ...image, variant }, onProgress, signal, (path) => trees.cloneImage(path, staged, signal, volume));
+      const clone = (): Promise<void> =>
+        images.use({ ...image, variant }, onProgress, signal, (path) => trees.cloneImage(path, staged, signal, volume));
+      // The packed disk of a unified image needs more room than a virtual machine has for files.
+      const needsScratch = volume.type === 'virtual-machine' && image.rootfsPath === undefined;
+      if (this.cachesImages(pool)) await clone();
+      else if (needsScratch) {
+        try {
+          await clone();
+        } finally {
+          await images.settled();
+          await images.remove(image.fingerprint);
+        }
+      } else {
+        await trees.make(staged, volume);
+        const bytes = (await limits.limitOf(staged)) ?? 0;
+        await fitting(bytes, unpackInto(image, staged, trees.disk(staged), onProgress, signal));
+      }
       await limitTo({ trees, limits }, staged, volume, fitImageClone);
     });
   }

@@ -14,6 +14,8 @@ export interface Trees {
   makeApart(path: string, volume?: VolumeSpec): Promise<void>;
   /** The keys with which {@link make} creates a tree that can take the place of this one. */
   formatOf?(path: string): Promise<VolumeSpec['config']>;
+  /** The size of a tree that reserves all of it in the pool. Undefined: room that a tree does not use costs nothing. */
+  reservedBytes?(path: string): number | undefined;
   /**
    * Makes a tree with all that is in a volume or a snapshot, for its user to write to. On failure part of it may be left.
    * @param volume What it will be, where that is known.

@@ -82,6 +82,11 @@ export class LvmBackEnd implements TreeBackEnd {
     private readonly copier: Copier,
   ) {}
 
+  /** Without a thin pool, an unpacked image would reserve a whole volume and share none of it. */
+  cachesImages(pool: PoolSpec): boolean {
+    return isThin(pool);
+  }
+
   fill(pool: PoolSpec): Config {
     const { config } = pool;
     if (isFalse(config['lvm.use_thinpool'])) {

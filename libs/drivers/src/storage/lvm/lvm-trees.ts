@@ -84,6 +84,10 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return formatOfDevice(this.pool, deviceOf(this.pool, path));
   }
 
+  reservedBytes(path: string): number | undefined {
+    return isThin(this.pool) ? undefined : bytesOf(deviceOf(this.pool, path));
+  }
+
   async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
     if (before !== undefined) requireUnchanged(before.config, volume.config, ['block.filesystem', ...STRIPE_KEYS]);
     await remountDevice(deviceOf(this.pool, path), path, mountOptionsOf(this.pool, before), mountOptionsOf(this.pool, volume));
