@@ -1,21 +1,19 @@
-import { readFile } from 'node:fs/promises';
 import { ipBatch } from '../../host/ip.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import type { NicSpec } from '../driver.js';
+import { describeInterface } from './taken-interface.js';
 
 /** The host side of an interface as a port of Open vSwitch. Each function does nothing for interfaces that are not on OVN. */
 
-export type OvnPort = Pick<NicSpec, 'ovnPort' | 'hostName'>;
-
-const IFF_UP = 1;
+export type HostPort = Pick<NicSpec, 'ovnPort' | 'hostName'>;
 
 /** OVN sends the interface's packets to this host from now on. Safe to repeat. */
-export async function bindPort({ ovnPort, hostName }: OvnPort): Promise<void> {
+export async function bindPort({ ovnPort, hostName }: HostPort): Promise<void> {
   if (ovnPort !== undefined) await new OpenVSwitch({ addresses: ovnPort.openVSwitch }).attach({ ...ovnPort, name: hostName });
 }
 
 /** For an instance that still runs on another member. Two hosts with one logical port would take it from each other twice a second. */
-export async function addUnboundPort({ ovnPort, hostName }: OvnPort): Promise<void> {
+export async function addUnboundPort({ ovnPort, hostName }: HostPort): Promise<void> {
   if (ovnPort !== undefined) await new OpenVSwitch({ addresses: ovnPort.openVSwitch }).attach({ bridge: ovnPort.bridge, name: hostName });
 }
 
@@ -23,11 +21,9 @@ export async function addUnboundPort({ ovnPort, hostName }: OvnPort): Promise<vo
 export async function confirmLink({ ovnPort, hostName, isDisconnected }: NicSpec): Promise<void> {
   if (ovnPort === undefined) return;
   await new OpenVSwitch({ addresses: ovnPort.openVSwitch }).untilOpened({ ...ovnPort, name: hostName });
-  try {
-    const isUp = (Number(await readFile(`/sys/class/net/${hostName}/flags`, 'utf8')) & IFF_UP) !== 0;
-    if (isUp === (isDisconnected === true)) await ipBatch([`link set ${hostName} ${isUp ? 'down' : 'up'}`]);
-  } catch (error) {
-    // The instance has ended already, and its interface with it.
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-  }
+  const link = describeInterface(hostName);
+  // The instance has ended already, and its interface with it.
+  if (link === undefined) return;
+  const shouldBeUp = isDisconnected !== true;
+  if (link.isUp !== shouldBeUp) await ipBatch([`link set ${hostName} ${shouldBeUp ? 'up' : 'down'}`]);
 }

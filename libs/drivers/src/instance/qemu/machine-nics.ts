@@ -9,7 +9,7 @@ import type { NicSpec } from '../driver.js';
 import { movingLines } from '../nics/host-interface.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
 import { NicLimits } from '../nics/nic-limits.js';
-import { addUnboundPort, bindPort, type OvnPort } from '../nics/ovn-ports.js';
+import { addUnboundPort, bindPort, type HostPort } from '../nics/ovn-ports.js';
 import type { LiveMachine } from './live-machine.js';
 import type { ReadyNic } from './qemu-nics.js';
 import { makeTap, openTap, removeTaps } from './tap-devices.js';
@@ -73,7 +73,7 @@ export class MachineNics {
 
   /** The guest runs here from now on. Safe to repeat, and for one that never was elsewhere. */
   async arrive(): Promise<void> {
-    for (const port of (await readNote<OvnPort[]>(this.unbound)) ?? []) await bindPort(port);
+    for (const port of (await readNote<HostPort[]>(this.unbound)) ?? []) await bindPort(port);
     await rm(this.unbound, { force: true });
   }
 
