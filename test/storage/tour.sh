@@ -16,6 +16,8 @@ for kind in $KINDS; do
   incus storage create "$kind" "${options[@]}"
   incus launch busybox c1 --storage "$kind" -d root,size=200MiB
   incus exec c1 -- sh -c 'echo one >/root/kept'
+  # The monitor may start after the first grep, which must not find the events of the previous pool.
+  : >/mnt/events
   incus monitor --type=lifecycle --format=json >/mnt/events &
   monitor=$!
   until grep -q instance-updated /mnt/events; do incus config set c1 "user.monitor=$SECONDS"; done

@@ -130,7 +130,8 @@ const missing = ovnMissing();
     const address = addressOf(to);
     const tunnel = ['protocol=vxlan', 'id=9', 'interface=br-phy'].map((option) => `tunnel.far.${option}`);
     daemon(0).ok(['network', 'set', 'blue', ...tunnel]);
-    const tunnelled = (): string => NAMES.filter((name) => vsctl(stack, name, 'list-ports', 'br-int').includes('blue-far-0')).join();
+    const tunnelled = (): string =>
+      NAMES.filter((name) => vsctl(stack, name, 'list-ports', 'br-int').split('\n').includes('blue-far-0')).join();
     await until(() => tunnelled() === NAMES[dead], 10_000, 'the tunnel at the gateway alone');
     const pings = daemon(from).incusInBackground([
       'exec',
