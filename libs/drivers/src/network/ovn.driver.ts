@@ -57,6 +57,8 @@ export class OvnDriver implements NetworkDriver {
   readonly type = 'ovn';
   private readonly northbound: Northbound;
   private readonly activeChassis: ActiveChassis;
+  /** Calls of {@link reserve} so far. */
+  private reserved = 0;
   /** Ways to other OVN deployments. */
   readonly transits: OvnTransits;
 
@@ -97,11 +99,13 @@ export class OvnDriver implements NetworkDriver {
   async converge(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
     this.validate(spec.name, spec.config);
     const uplink = spec.overlay?.uplink;
+    const { reserved } = this;
     await this.northbound.use();
     try {
       if (uplink !== undefined) await connectUplink(this.openVSwitch, uplink);
       const external = await this.externalOf(spec);
       await this.apply(spec, reservations, external);
+      this.repeatIfOutdated(reserved);
       await this.connectExternal(spec, external);
       await this.dropUplinks();
     } catch (error) {
@@ -112,7 +116,14 @@ export class OvnDriver implements NetworkDriver {
   }
 
   async applyRules(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
+    const { reserved } = this;
     await this.apply(spec, reservations, await this.externalOf(spec));
+    this.repeatIfOutdated(reserved);
+  }
+
+  /** A comparison removes the ports that were added after it got its list. @param reserved The count at that time. */
+  private repeatIfOutdated(reserved: number): void {
+    if (this.reserved !== reserved) this.options.onForeignChange?.();
   }
 
   private async apply(spec: NetworkSpec, reservations: readonly NicReservation[], external: readonly ExternalInterface[]): Promise<void> {
@@ -176,6 +187,7 @@ export class OvnDriver implements NetworkDriver {
 
   async reserve(spec: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses> {
     let port: OvnPort | undefined;
+    this.reserved += 1;
     await this.northbound.use();
     await this.northbound.changePort(spec.id, portName(spec.id, nic), () => {
       const others = this.otherPorts(spec.id, nic);
