@@ -172,7 +172,7 @@ const setA = (options: string): string => ok(`config device set a eth0 ${options
     ok('init --empty guest --network blue --project team');
     ok('network peer create blue there team/blue');
     ok('network peer create blue back default/blue --project team');
-    expect(column('dns', 'records').match(/guest\S+/g)).toEqual(['guest.incus=10.119.0.2']);
+    expect(column('dns', 'records').match(/\S*guest\S+/g)).toEqual(['2.0.119.10.in-addr.arpa=guest.incus', 'guest.incus=10.119.0.2']);
     setA('ipv4.routes=198.51.100.9/32');
     await answered('-I 198.51.100.9 10.119.0.1');
   });

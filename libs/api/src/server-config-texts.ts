@@ -90,9 +90,9 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'loki.types': 'Types of events that are sent to Loki: `lifecycle`, `logging` and `network-acl`.',
 
   'network.hwaddr_pattern': 'Form of the MAC addresses that the server chooses; each `x` stands for any digit.',
-  'network.ovn.ca_cert': 'Certificate of the authority that signed that of OVN, in PEM.',
-  'network.ovn.client_cert': 'Certificate that the server shows to OVN, in PEM.',
-  'network.ovn.client_key': 'Key of `network.ovn.client_cert`, in PEM.',
+  'network.ovn.ca_cert': 'CA certificate for OVN, in PEM. Default: `/etc/ovn/ovn-central.crt`.',
+  'network.ovn.client_cert': 'Certificate that the server shows to OVN, in PEM. Default: `/etc/ovn/cert_host`.',
+  'network.ovn.client_key': 'Key of `network.ovn.client_cert`, in PEM. Default: `/etc/ovn/key_host`.',
   'network.ovn.integration_bridge': 'Bridge of Open vSwitch that OVN connects instances through.',
   'network.ovn.northbound_connection':
     'Northbound database of OVN, such as `ssl:192.0.2.1:6641,ssl:192.0.2.2:6641`. The first address that answers is used.',

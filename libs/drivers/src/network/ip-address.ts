@@ -128,3 +128,11 @@ export function eui64Address(network: IpInterface, hwaddr: string): IpAddress | 
 
 /** An Ethernet address as the contract spells it: six pairs joined by colons. */
 export const MAC = /^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$/;
+
+/** The name under which an address is found in the reverse tree. */
+export function reverseName(text: string): string {
+  const ip = parseIp(text);
+  if (ip === undefined) return '';
+  if (ip.family === 4) return `${formatIp(ip).split('.').reverse().join('.')}.in-addr.arpa`;
+  return `${Array.from(ip.value.toString(16).padStart(32, '0')).reverse().join('.')}.ip6.arpa`;
+}

@@ -1,12 +1,14 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { OvsdbConflict, OvsdbConnection, type OvsdbOperation, type OvsdbRemote } from './ovsdb-connection.js';
-import { defaultsOf, manyValued, type OvsdbSchema } from './ovsdb-schema.js';
+import { FAILOVERS, OvsdbConflict, OvsdbConnection, type OvsdbOperation, type OvsdbRemote } from './ovsdb-connection.js';
+import { defaultsOf, manyValued, missingColumns, type OvsdbSchema } from './ovsdb-schema.js';
 import { changedValue, type OvsdbRow } from './ovsdb-values.js';
 
 export interface ReplicaOptions {
   readonly database: string;
   /** Columns to follow, by table. */
   readonly tables: Readonly<Record<string, readonly string[]>>;
+  /** Tables that older servers lack, each with the message that refuses a write to it there. */
+  readonly optionalTables?: Readonly<Record<string, string>>;
   /** Which of its rows, by table. Default: all. */
   readonly where?: Readonly<Record<string, readonly (readonly [column: string, operator: string, value: string])[]>>;
   /** Asked at every use: when the setting has changed, there is another connection. */
@@ -46,6 +48,8 @@ export class OvsdbReplica {
   private manyValued: ReadonlyMap<string, ReadonlySet<string>> = new Map();
   /** What new rows have beside what is told of them, by table. */
   private defaults: ReadonlyMap<string, OvsdbRow> = new Map();
+  /** Optional tables that this server lacks, with their messages. */
+  private absent: ReadonlyMap<string, string> = new Map();
   private readonly changes = new Set<() => void>();
 
   constructor(private readonly options: ReplicaOptions) {}
@@ -82,16 +86,19 @@ export class OvsdbReplica {
    * @returns Whether there was something to do. @throws Fault
    */
   async transact(plan: () => readonly OvsdbOperation[]): Promise<boolean> {
-    for (let attempt = 0; ; attempt += 1) {
+    for (let attempt = 0, failovers = 0; ; attempt += 1) {
       const connection = await this.connected();
       const operations = plan();
       if (operations.length === 0) return attempt > 0;
+      this.requireTables(operations);
       try {
         await connection.transact(this.options.database, operations);
         return true;
       } catch (error) {
+        // The cluster may or may not have committed it: the next plan starts from a new copy.
+        if (connection.canFailOver && (failovers += 1) <= FAILOVERS) continue;
         if (!(error instanceof OvsdbConflict)) throw error;
-        if (attempt === RETRIES) throw new Fault('unavailable', `${this.options.database} is changed by others all the time; try again`);
+        if (attempt >= RETRIES) throw new Fault('unavailable', `${this.options.database} is being modified concurrently; try again`);
         await this.nextChange();
       }
     }
@@ -99,6 +106,7 @@ export class OvsdbReplica {
 
   /** The next use connects again. */
   close(): void {
+    // A failed attempt has nothing to close, and its caller gets the error.
     void this.connection?.then((connection) => connection.close()).catch(() => undefined);
     this.connection = undefined;
   }
@@ -108,7 +116,7 @@ export class OvsdbReplica {
     if (this.connection !== undefined && this.place === place) return this.connection;
     this.close();
     this.place = place;
-    const connection = this.connect();
+    const connection: Promise<OvsdbConnection> = this.connect(() => this.connection === connection);
     this.connection = connection;
     connection.catch(() => {
       if (this.connection === connection) this.connection = undefined;
@@ -116,38 +124,52 @@ export class OvsdbReplica {
     return connection;
   }
 
-  private async connect(): Promise<OvsdbConnection> {
-    const { place } = this;
-    const connection = await OvsdbConnection.connect(this.options.remote());
-    try {
-      // A server that is a follower of another shows what was; it tells so by its own database.
-      const requests = Object.fromEntries(
-        Object.entries(this.options.tables).map(([table, columns]) => {
-          const where = this.options.where?.[table];
-          return [table, [{ columns, ...(where === undefined ? {} : { where }) }]];
-        }),
-      );
-      const schema = (await connection.call('get_schema', [this.options.database])) as OvsdbSchema;
+  /** @param isCurrent False once the replica was closed or has a newer connection. */
+  private async connect(isCurrent: () => boolean): Promise<OvsdbConnection> {
+    const { database } = this.options;
+    for (let failovers = 0; ; failovers += 1) {
+      const connection = await OvsdbConnection.connect(this.options.remote(), database);
+      try {
+        await this.follow(connection, isCurrent);
+        return connection;
+      } catch (error) {
+        connection.close();
+        if (connection.canFailOver && failovers < FAILOVERS) continue;
+        throw new Fault('unavailable', `Failed to read ${database}: ${messageOf(error)}`, {}, { cause: error });
+      }
+    }
+  }
+
+  private async follow(connection: OvsdbConnection, isCurrent: () => boolean): Promise<void> {
+    const { database, tables, where = {}, optionalTables = {} } = this.options;
+    const schema = (await connection.call('get_schema', [database])) as OvsdbSchema;
+    const absent = new Map(Object.entries(optionalTables).filter(([table]) => schema.tables[table] === undefined));
+    const followed = Object.entries(tables).filter(([table]) => !absent.has(table));
+    const missing = followed.flatMap(([table, columns]) => missingColumns(schema, table, columns));
+    if (missing.length > 0) throw new Error(`its schema ${schema.version} lacks ${missing.join(', ')}. Upgrade the database server`);
+    const requests = Object.fromEntries(followed.map(([table, columns]) => [table, [{ columns, where: where[table] }]]));
+    await connection.call('monitor_cond', [database, 'copy', requests], (initial) => {
+      if (!isCurrent()) return;
+      this.absent = absent;
       this.manyValued = manyValued(schema);
-      this.defaults = new Map(Object.entries(this.options.tables).map(([table, columns]) => [table, defaultsOf(schema, table, columns)]));
+      this.defaults = new Map(followed.map(([table, columns]) => [table, defaultsOf(schema, table, columns)]));
       this.tables = new Map();
       this.keys = new Map();
       connection.onNotification = (method, params) => {
-        if (method === 'update2') this.apply(params[1] as TableUpdates);
+        if (method === 'update2' && isCurrent()) this.apply(params[1] as TableUpdates);
       };
-      const initial = (await connection.call('monitor_cond', [this.options.database, 'copy', requests])) as TableUpdates;
       connection.onClose = () => {
-        // Another one may have taken its place.
-        if (this.place !== place) return;
+        if (!isCurrent()) return;
         this.connection = undefined;
         this.changed();
       };
-      this.apply(initial);
-      return connection;
-    } catch (error) {
-      connection.close();
-      throw new Fault('unavailable', `Failed to read ${this.options.database}: ${messageOf(error)}`, {}, { cause: error });
-    }
+      this.apply(initial as TableUpdates);
+    });
+  }
+
+  private requireTables(operations: readonly OvsdbOperation[]): void {
+    for (const [table, message] of this.absent)
+      if (operations.some((operation) => operation['table'] === table)) throw new Fault('invalid', message);
   }
 
   private apply(updates: TableUpdates): void {

@@ -2,11 +2,18 @@ import type { OvsdbRow } from './ovsdb-values.js';
 
 /** As far as it matters here (RFC 7047, section 3.2). */
 export interface OvsdbSchema {
+  readonly version: string;
   readonly tables: Readonly<Record<string, { readonly columns: Readonly<Record<string, { readonly type: ColumnType }>> }>>;
 }
 
 type BaseType = string | { readonly type: string };
 type ColumnType = string | { readonly key?: BaseType; readonly min?: number; readonly max?: number | 'unlimited' };
+
+/** @returns The table's name if the schema lacks the table, otherwise the missing columns as `table.column`. */
+export function missingColumns({ tables }: OvsdbSchema, table: string, wanted: readonly string[]): string[] {
+  const columns = tables[table]?.columns;
+  return columns === undefined ? [table] : wanted.filter((column) => columns[column] === undefined).map((column) => `${table}.${column}`);
+}
 
 /** Columns that can have several values, by table. */
 export const manyValued = ({ tables }: OvsdbSchema): ReadonlyMap<string, ReadonlySet<string>> =>

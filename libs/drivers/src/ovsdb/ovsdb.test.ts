@@ -1,10 +1,12 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { JsonStream } from './json-stream.js';
-import { OvsdbConnection, remoteError } from './ovsdb-connection.js';
+import { ovnCertificates } from './ovn-certificates.js';
+import { OvsdbConnection, remoteError, withOvsdb } from './ovsdb-connection.js';
 import { OvsdbReplica } from './ovsdb-replica.js';
 import { changedValue, type OvsdbRow, valueText } from './ovsdb-values.js';
 
@@ -55,9 +57,12 @@ class FakeOvsdb {
   readonly asked: { readonly method: string; readonly params: readonly unknown[] }[] = [];
   readonly sockets = new Set<Socket>();
   answer: (method: string, params: readonly unknown[]) => unknown = () => ({});
+  /** Its row in `_Server`. */
+  status: OvsdbRow = { name: 'db', model: 'standalone', connected: true, leader: true };
+  isSilent = false;
   private constructor(
     private readonly server: Server,
-    private readonly dir: string,
+    readonly dir: string,
   ) {}
 
   static async start(): Promise<FakeOvsdb> {
@@ -77,6 +82,11 @@ class FakeOvsdb {
     for (const socket of this.sockets) socket.write(JSON.stringify({ method, params, id: null }));
   }
 
+  report(change: OvsdbRow): void {
+    this.status = { ...this.status, ...change };
+    this.notify('update', ['status', { Database: { u: { new: this.status } } }]);
+  }
+
   async stop(): Promise<void> {
     for (const socket of this.sockets) socket.destroy();
     await new Promise((resolve) => this.server.close(resolve));
@@ -86,12 +96,15 @@ class FakeOvsdb {
   private serve(socket: Socket): void {
     this.sockets.add(socket);
     socket.on('close', () => this.sockets.delete(socket));
+    socket.on('error', () => socket.destroy());
     const stream = new JsonStream();
     socket.on('data', (data) => {
       for (const message of stream.push(data.toString()) as { id: unknown; method?: string; params: readonly unknown[] }[]) {
         this.asked.push({ method: message.method ?? 'answer', params: message.params ?? [] });
-        if (message.method !== undefined)
-          socket.write(JSON.stringify({ id: message.id, result: this.answer(message.method, message.params), error: null }));
+        if (message.method === undefined || this.isSilent) continue;
+        const isStatus = message.params[0] === '_Server';
+        const result = isStatus ? { Database: { u: { new: this.status } } } : this.answer(message.method, message.params);
+        socket.write(JSON.stringify({ id: message.id, result, error: null }));
       }
     });
   }
@@ -101,7 +114,11 @@ let server: FakeOvsdb;
 beforeEach(async () => {
   server = await FakeOvsdb.start();
 });
-afterEach(() => server.stop());
+const others: FakeOvsdb[] = [];
+afterEach(async () => {
+  jest.useRealTimers();
+  await Promise.all([server, ...others.splice(0)].map((one) => one.stop()));
+});
 
 test('a refused operation is told with the table and the reason', async () => {
   server.answer = () => [{}, { error: 'constraint violation', details: 'twice' }];
@@ -129,6 +146,7 @@ test('differences of sets and maps are applied', () => {
 });
 
 const SCHEMA = {
+  version: '1.2.3',
   tables: { Bridge: { columns: { name: { type: 'string' }, ports: { type: { key: 'uuid', min: 0, max: 'unlimited' } } } } },
 };
 
@@ -186,4 +204,80 @@ test('what the server leaves out of new rows is known all the same', async () =>
   expect(replica.row('ACL', 'u1')).toEqual({ log: false, priority: 0, match: '' });
   expect(replica.row('ACL', 'u2')).toEqual({ log: true, priority: 5, match: '' });
   replica.close();
+});
+
+/** Three servers, of which the first leads. Each answers a transaction with its position in the list. */
+async function cluster() {
+  const [first, second, third] = [server, await FakeOvsdb.start(), await FakeOvsdb.start()];
+  others.push(second, third);
+  const cid = ['uuid', randomUUID()] as const;
+  for (const [at, one] of [first, second, third].entries()) {
+    one.report({ model: 'clustered', leader: at === 0, cid, index: 10 });
+    one.answer = (method) => (method === 'get_schema' ? SCHEMA : method === 'transact' ? [{ count: at + 1 }] : {});
+  }
+  const remote = { addresses: [first, second, third].map(({ address }) => address).join() };
+  const used = () => withOvsdb(remote, async (connection) => (await connection.transact('db', []))[0]?.count);
+  return { first, second, third, remote, used };
+}
+
+test('the leader is preferred, then a follower, and never a server that is cut off, silent or stale', async () => {
+  const { first, second, third, used } = await cluster();
+  expect(await used()).toBe(1);
+  first.report({ connected: false });
+  expect(await used()).toBe(2);
+  third.report({ leader: true, index: 11 });
+  first.isSilent = true;
+  expect(await used()).toBe(3);
+  first.isSilent = false;
+  first.report({ connected: true });
+  third.report({ leader: false });
+  second.report({ index: 11 });
+  expect(await used()).toBe(2);
+});
+
+test('a transaction is planned again on the new leader when the old one steps down without answering', async () => {
+  const { first, third, remote } = await cluster();
+  const replica = new OvsdbReplica({ database: 'db', tables: { Bridge: ['name'] }, remote: () => remote });
+  await replica.use();
+  first.isSilent = true;
+  const plan = jest.fn(() => {
+    third.report({ leader: true });
+    first.report({ leader: false });
+    return [{ op: 'comment' }];
+  });
+  expect(await replica.transact(plan)).toBe(true);
+  expect(plan).toHaveBeenCalledTimes(2);
+  expect(third.asked.filter(({ method }) => method === 'transact')).toHaveLength(1);
+  replica.close();
+});
+
+test('an idle connection ends when its server leaves echoes unanswered', async () => {
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
+  const { first, remote } = await cluster();
+  const connection = await OvsdbConnection.connect(remote);
+  const echoed = new Promise((resolve) => (first.answer = (method) => (resolve(method), [])));
+  jest.advanceTimersByTime(10_000);
+  expect(await echoed).toBe('echo');
+  await connection.transact('db', []);
+  jest.advanceTimersByTime(15_000);
+  expect(connection.canFailOver).toBe(false);
+  jest.advanceTimersByTime(5_000);
+  await expect(connection.transact('db', [])).rejects.toThrow('no answer within 15 s');
+});
+
+test('an older schema may lack an optional table until it is written, but no other table or column', async () => {
+  server.answer = (method) => (method === 'get_schema' ? SCHEMA : {});
+  const options = { database: 'db', remote: () => ({ addresses: server.address }), tables: { Bridge: ['name'], Extra: ['name'] } };
+  const replica = new OvsdbReplica({ ...options, optionalTables: { Extra: 'Extras need version 2' } });
+  await replica.use();
+  expect(server.asked.at(-1)?.params[2]).toEqual({ Bridge: [{ columns: ['name'] }] });
+  await expect(replica.transact(() => [{ op: 'insert', table: 'Extra' }])).rejects.toThrow('Extras need version 2');
+  replica.close();
+  const strict = new OvsdbReplica({ ...options, tables: { ...options.tables, Bridge: ['name', 'stp'] } });
+  await expect(strict.use()).rejects.toThrow('Failed to read db: its schema 1.2.3 lacks Bridge.stp, Extra');
+});
+
+test('each certificate that is not configured is read from its default file', () => {
+  for (const name of ['ovn-central.crt', 'cert_host']) writeFileSync(join(server.dir, name), name);
+  expect(ovnCertificates({ ca: '', cert: 'own', key: '' }, server.dir)).toEqual({ ca: 'ovn-central.crt', cert: 'own', key: '' });
 });

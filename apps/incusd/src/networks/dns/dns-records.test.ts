@@ -1,7 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { readQuery, writeAnswer } from './dns-message.js';
 import { labelsOf, nameText, readName } from './dns-names.js';
-import { encodeValue, reverseName } from './dns-records.js';
+import { reverseName } from '@incus/drivers/network/ip-address.js';
+import { encodeValue } from './dns-records.js';
 import { isGenuine, signAnswer } from './transaction-signature.js';
 
 test.each([

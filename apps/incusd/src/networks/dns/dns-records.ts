@@ -1,4 +1,4 @@
-import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
+import { parseIp } from '@incus/drivers/network/ip-address.js';
 import { labelsOf, wireName } from './dns-names.js';
 
 /** A record as a zone file has it, with whole names. */
@@ -131,12 +131,4 @@ export function encodeValue(typeName: string, value: string): { readonly code: n
   const parts = found.fields.map((field, index) => encodeField(field, words[index] ?? '', words.slice(index)));
   if (parts.some((part) => part === undefined)) return undefined;
   return { code: found.code, data: Buffer.concat(parts.filter((part) => part !== undefined)) };
-}
-
-/** The name under which an address is found in the reverse tree. */
-export function reverseName(text: string): string {
-  const ip = parseIp(text);
-  if (ip === undefined) return '';
-  if (ip.family === 4) return `${formatIp(ip).split('.').reverse().join('.')}.in-addr.arpa`;
-  return `${Array.from(ip.value.toString(16).padStart(32, '0')).reverse().join('.')}.ip6.arpa`;
 }

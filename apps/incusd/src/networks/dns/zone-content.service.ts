@@ -5,11 +5,12 @@ import { findZone, listZoneEntries, listZones, type ZoneRecord } from '@incus/db
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { reverseName } from '@incus/drivers/network/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { NetworkNics } from '../nic-attachments.port.js';
 import { NetworkLeases } from '../network-leases.service.js';
-import { reverseName, type ZoneEntry } from './dns-records.js';
+import type { ZoneEntry } from './dns-records.js';
 
 const TTL_S = 300;
 

@@ -4,6 +4,7 @@ import type { LocalStore } from '@incus/db/local/local-store.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { OvsdbRemote } from '@incus/drivers/ovsdb/ovsdb-connection.js';
+import { ovnCertificates } from '@incus/drivers/ovsdb/ovn-certificates.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { macPatternOfNetwork } from '../mac-patterns.js';
 
@@ -49,10 +50,11 @@ export class OvnSettings {
 }
 
 export function northboundOf(values: ServerConfigValues): OvsdbRemote {
-  const [ca, cert, key] = [
-    values.text('network.ovn.ca_cert'),
-    values.text('network.ovn.client_cert'),
-    values.text('network.ovn.client_key'),
-  ];
-  return { addresses: values.text('network.ovn.northbound_connection'), ...(ca === '' ? {} : { tls: { ca, cert, key } }) };
+  const addresses = values.text('network.ovn.northbound_connection');
+  const tls = ovnCertificates({
+    ca: values.text('network.ovn.ca_cert'),
+    cert: values.text('network.ovn.client_cert'),
+    key: values.text('network.ovn.client_key'),
+  });
+  return { addresses, ...(tls.ca === '' ? {} : { tls }) };
 }

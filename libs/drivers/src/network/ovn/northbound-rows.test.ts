@@ -93,6 +93,17 @@ test('a network that is as wanted needs no change, and one more port only its ow
   expect(rows.apply(networkRows(network([a])))).toBeGreaterThan(0);
 });
 
+test('a port has a PTR record, whose removal by an older member causes no further write', () => {
+  const wanted = networkRows(network([a])).filter(({ table }) => table === 'DNS');
+  expect(wanted[0]?.columns['records']).toEqual(ovsdbMap({ '2.0.7.10.in-addr.arpa': 'a.incus', 'a.incus': '10.7.0.2' }));
+  const rows = new Rows();
+  const withRecords = (records: Record<string, string>) => wanted.map(({ key }) => wantedRow('DNS', key, { records: ovsdbMap(records) }));
+  rows.apply(withRecords({ 'a.incus': '10.7.0.2' }));
+  expect(rows.apply(wanted)).toBe(0);
+  rows.apply(withRecords({ 'a.incus': '10.7.0.9' }));
+  expect(rows.apply(wanted)).toBe(1);
+});
+
 test('other rules of an access list need a look at no interface', () => {
   const rows = new Rows();
   const before = network([a, b]);

@@ -12,6 +12,11 @@ export interface WantedRow {
   readonly table: string;
   readonly key: string;
   readonly columns: Readonly<Record<string, OvsdbValue>>;
+  /**
+   * What a member with an older version writes instead. It is replaced once after each start of the daemon and otherwise left alone,
+   * or the two members would undo each other's change without end.
+   */
+  readonly tolerated?: Readonly<Record<string, OvsdbValue>>;
   /** Rows that a column refers to: these and no others. */
   readonly refs?: Readonly<Record<string, readonly RowName[]>>;
   /** Rows that a column refers to among others. */
@@ -128,7 +133,7 @@ export function changesOf(known: KnownRows, wanted: readonly WantedRow[]): Ovsdb
 type Reference = readonly ['uuid', string] | readonly ['named-uuid', string];
 
 function updatesOf(
-  { table, columns, refs = {}, joins = {} }: WantedRow,
+  { table, columns, tolerated, refs = {}, joins = {} }: WantedRow,
   {
     uuid,
     present,
@@ -143,7 +148,8 @@ function updatesOf(
   },
 ): OvsdbOperation[] {
   const where = [['_uuid', '==', ['uuid', uuid]]];
-  const changed = Object.entries(columns).filter(([column, value]) => !isSameValue(present[column], value));
+  const isTolerated = (column: string): boolean => tolerated?.[column] !== undefined && isSameValue(present[column], tolerated[column]);
+  const changed = Object.entries(columns).filter(([column, value]) => !isSameValue(present[column], value) && !isTolerated(column));
   const mutations: unknown[] = [];
   const compare = (column: string, names: readonly RowName[], isAll: boolean): void => {
     const members = referredRows(present[column]);

@@ -5,7 +5,7 @@ import { formatCidr, networkOf, parseCidr } from '../ip-address.js';
 import { changesOf, deletion, guarded, ownerOf, ROOT_TABLES, type RootTable, rowKey, type WantedRow } from './northbound-rows.js';
 import { networkOfRow, ovnNames } from './ovn-names.js';
 
-/** What is followed: nothing that OVN itself writes, so every notice is about somebody's change. */
+/** The columns that are followed. OVN itself writes only `tag`, so nearly every notice is about a client's change. */
 const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   ACL: ['name', 'direction', 'priority', 'match', 'action', 'log', 'external_ids'],
   Address_Set: ['name', 'addresses'],
@@ -20,7 +20,18 @@ const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   Logical_Router_Port: ['name', 'mac', 'networks', 'options', 'peer', 'ha_chassis_group', 'ipv6_ra_configs'],
   Logical_Router_Static_Route: ['ip_prefix', 'nexthop', 'output_port', 'external_ids'],
   Logical_Switch: ['name', 'ports', 'acls', 'dns_records', 'load_balancer', 'qos_rules', 'other_config', 'external_ids'],
-  Logical_Switch_Port: ['name', 'type', 'addresses', 'port_security', 'options', 'parent_name', 'tag', 'dhcpv4_options', 'dhcpv6_options'],
+  Logical_Switch_Port: [
+    'name',
+    'type',
+    'addresses',
+    'port_security',
+    'options',
+    'parent_name',
+    'tag',
+    'tag_request',
+    'dhcpv4_options',
+    'dhcpv6_options',
+  ],
   NB_Global: ['name'],
   NAT: ['type', 'external_ip', 'logical_ip', 'options', 'external_ids'],
   Port_Group: ['name', 'ports', 'acls'],
@@ -40,6 +51,8 @@ export interface NorthboundOptions {
 export class Northbound {
   private readonly replica: OvsdbReplica;
   private changing = 0;
+  /** Networks that were compared since this daemon started. See {@link WantedRow.tolerated}. */
+  private readonly compared = new Set<number>();
   /** Notices during own changes, less one for each of them: the rest is about others, or about the connection. */
   private unexplained = 0;
 
@@ -47,6 +60,7 @@ export class Northbound {
     this.replica = new OvsdbReplica({
       database: 'OVN_Northbound',
       tables: COLUMNS,
+      optionalTables: { Static_MAC_Binding: 'The uplink keys ipv4.gateway.hwaddr and ipv6.gateway.hwaddr need OVN 22.06 or later' },
       remote: options.remote,
       keyOf: rowKey,
       onChange: () => {
@@ -70,9 +84,9 @@ export class Northbound {
    * Makes a network be as it is wanted, and no more than that.
    * @param plan Its rows, computed again when somebody else was faster. @returns Whether something was different.
    */
-  changeNetwork(network: number, plan: () => readonly WantedRow[]): Promise<boolean> {
-    return this.change(network, () => {
-      const rows = plan();
+  async changeNetwork(network: number, plan: () => readonly WantedRow[]): Promise<boolean> {
+    const isChanged = await this.change(network, () => {
+      const rows = this.compared.has(network) ? plan() : plan().map((row) => ({ ...row, tolerated: {} }));
       const wanted = new Map(ROOT_TABLES.map((table) => [table, new Set<string>()]));
       for (const { table, key } of rows) wanted.get(table as RootTable)?.add(key);
       const ports = new Set(rows.filter(({ table }) => table === 'Logical_Switch_Port').map(({ key }) => key));
@@ -82,6 +96,8 @@ export class Northbound {
         ...this.leavings(network, (port) => !ports.has(port)),
       ];
     });
+    this.compared.add(network);
+    return isChanged;
   }
 
   /** As {@link changeNetwork}, for some of its rows. */

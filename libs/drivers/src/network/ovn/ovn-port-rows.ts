@@ -1,6 +1,6 @@
 import { isTrue, listItems } from '@incus/api/go-text.js';
 import { ovsdbMap, type OvsdbRow, ovsdbSet, setStrings } from '../../ovsdb/ovsdb-values.js';
-import { formatIp, parseCidr, parseIp, type IpAddress, type IpFamily } from '../ip-address.js';
+import { formatIp, parseCidr, parseIp, reverseName, type IpAddress, type IpFamily } from '../ip-address.js';
 import { groupRows } from './ovn-acl-rows.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';
@@ -59,17 +59,14 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
         addresses: ovsdbSet([[port.hwaddr, ...addresses].join(' '), ...(isTrue(port.config['security.promiscuous']) ? ['unknown'] : [])]),
         port_security: ovsdbSet(portSecurity(port, routes)),
         parent_name: port.parent ?? NOTHING,
-        tag: port.parent === undefined ? NOTHING : Number(port.config['vlan']),
+        // ovn-northd copies tag_request to tag. Before 26.03.2 it does not clear tag when the request is removed.
+        ...(port.parent === undefined ? { tag_request: NOTHING, tag: NOTHING } : { tag_request: Number(port.config['vlan']) }),
       },
       { dhcpv4_options: dhcp(4), dhcpv6_options: dhcp(6) },
     ),
     ...(config['dns.mode'] === 'none' || addresses.length === 0 || port.parent !== undefined
       ? []
-      : [
-          wantedRow('DNS', names.row('dns', port.name), {
-            records: ovsdbMap({ [`${port.dnsName}.${dnsDomain(config)}`.toLowerCase()]: addresses.join(' ') }),
-          }),
-        ]),
+      : [dnsRow(names.row('dns', port.name), `${port.dnsName}.${dnsDomain(config)}`.toLowerCase(), addresses)]),
     ...routes.flatMap((route) => {
       const nexthop = targetOf(route);
       if (nexthop === undefined) return [];
@@ -92,6 +89,13 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
       }),
     ),
   ];
+}
+
+/** The addresses of a name, and a PTR record for each. */
+function dnsRow(key: string, name: string, addresses: readonly string[]): WantedRow {
+  const forward = { [name]: addresses.join(' ') };
+  const reverse = Object.fromEntries(addresses.map((address) => [reverseName(address), name]));
+  return { ...wantedRow('DNS', key, { records: ovsdbMap({ ...reverse, ...forward }) }), tolerated: { records: ovsdbMap(forward) } };
 }
 
 /** The interface is seen outside with the address of a forward, not with that of its network. */
