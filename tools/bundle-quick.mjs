@@ -1,9 +1,10 @@
 /**
  * Builds `apps/incus/dist/incus-quick`, which runs most short commands without Node, and the code for it. Needs QuickJS: installed
- * from conda-forge where `micromamba` is, or in the folder that `QUICKJS` names. Without it `incus` starts Node for every command.
+ * from conda-forge where `micromamba` is, or in the folder that `QUICKJS` names. Without it `incus` starts Node for every command,
+ * and `npm run package` refuses to pack the client.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 
@@ -28,10 +29,12 @@ const NODE = {
 /** Modules that are others there. */
 const REPLACED = {
   '@incus/client/unix-transport.js': 'quick/transport.ts',
-  './local-date.js': 'quick/local-date.ts',
   './socket-copy.js': 'quick/socket-copy.ts',
   './websocket.js': 'quick/websocket.ts',
 };
+
+/** The bytecode format and the C interface differ between releases. */
+const QUICKJS_VERSION = '2025.09.13';
 
 const quickjs = findQuickjs();
 if (quickjs === undefined) {
@@ -53,15 +56,19 @@ if (quickjs === undefined) {
 }
 
 function findQuickjs() {
-  const folder = process.env.QUICKJS ?? join(root, '.build/quickjs');
-  const isThere = () => existsSync(join(folder, 'include/quickjs/quickjs.h'));
-  if (isThere() || process.env.QUICKJS !== undefined) return folder;
+  if (process.env.QUICKJS !== undefined) return process.env.QUICKJS;
+  const folder = join(root, '.build/quickjs');
+  const records = join(folder, 'conda-meta');
+  const isThere = () => existsSync(records) && readdirSync(records).some((name) => name.startsWith(`quickjs-${QUICKJS_VERSION}-`));
+  if (isThere()) return folder;
+  rmSync(folder, { recursive: true, force: true });
+  const wanted = ['--override-channels', '--channel', 'conda-forge', `quickjs==${QUICKJS_VERSION}`];
   try {
-    execFileSync('micromamba', ['create', '--yes', '--quiet', '--no-deps', '--prefix', folder, '--channel', 'conda-forge', 'quickjs'], {
+    execFileSync('micromamba', ['create', '--yes', '--quiet', '--no-deps', '--prefix', folder, ...wanted], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
   } catch (error) {
-    if (error.code !== 'ENOENT') console.error(`build: micromamba could not install QuickJS: ${error.message}`);
+    if (error.code !== 'ENOENT') console.error(`build: micromamba could not install QuickJS ${QUICKJS_VERSION}: ${error.message}`);
   }
   return isThere() ? folder : undefined;
 }
@@ -98,7 +105,7 @@ async function bundle(outfile) {
   });
 }
 
-/** What is neither there nor replaced lets Node take over when it is used. */
+/** Modules that are neither bundled nor replaced call `needNode` when they are used. */
 function replaceModules({ onResolve, onLoad, resolve }) {
   onResolve({ filter: /./ }, async ({ path, kind, importer, resolveDir, pluginData }) => {
     if (pluginData === 'resolved') return undefined;

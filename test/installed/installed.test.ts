@@ -29,7 +29,7 @@ beforeAll(() => {
   work = mkdtempSync(join(tmpdir(), 'incus-ts-installed-'));
   chmodSync(work, 0o755);
   const names = ['incus-ts-node', 'incus-ts-client', 'incus-ts'];
-  built = script('tools/package/main.mjs', ...names, '--out', work, '--version', '9.0.0+1');
+  built = script('tools/package/main.mjs', ...names, '--quickjs-optional', '--out', work, '--version', '9.0.0+1');
 });
 
 afterAll(() => {

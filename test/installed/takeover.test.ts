@@ -28,7 +28,17 @@ jest.setTimeout(600_000);
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-installed-'));
     chmodSync(work, 0o755);
-    const built = script('tools/package/main.mjs', 'incus-ts-node', 'incus-ts-client', 'incus-ts', '--out', work, '--version', '9.0.0+1');
+    const built = script(
+      'tools/package/main.mjs',
+      'incus-ts-node',
+      'incus-ts-client',
+      'incus-ts',
+      '--quickjs-optional',
+      '--out',
+      work,
+      '--version',
+      '9.0.0+1',
+    );
     system = await BootedSystem.boot(script('test/installed/base.mjs')[0] ?? '');
     ours = system.bring(built);
     const [image = ''] = system.bring([(await networkedBusyboxImage(work)).metadataPath]);

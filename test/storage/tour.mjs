@@ -140,7 +140,7 @@ async function inMachine(script, variables, { folders = {}, onLine = (line) => c
   try {
     const packages = join(payload, 'packages');
     const names = ['incus-ts', 'incus-ts-client', 'incus-ts-node'];
-    execFileSync(process.execPath, [join(root, 'tools/package/main.mjs'), ...names, '--out', packages], {
+    execFileSync(process.execPath, [join(root, 'tools/package/main.mjs'), ...names, '--quickjs-optional', '--out', packages], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     execFileSync('sh', ['-c', 'for file in "$0"/*.deb; do dpkg-deb -x "$file" "$1"; done', packages, payload]);

@@ -53,7 +53,7 @@ const isThere = (path: string): boolean => run('test', '-e', path).status === 0;
 const install = (paths: readonly string[]): string => ok('apt-get', 'install', '-y', '--no-install-recommends', ...paths);
 
 function pack(version: string, ...names: string[]): string[] {
-  const args = ['tools/package/main.mjs', ...names, '--out', join(work, 'packages'), '--version', version];
+  const args = ['tools/package/main.mjs', ...names, '--quickjs-optional', '--out', join(work, 'packages'), '--version', version];
   const paths = execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
   return paths.map((path) => path.replace(work, '/tmp'));
 }

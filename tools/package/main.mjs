@@ -3,12 +3,15 @@
  * paths. WHAT is `client-library` (npm) or a Debian package: `incus-ts` (daemon), `incus-ts-client` (command line),
  * `incus-ts-node`. All of these when nothing is named. Packs what the last `npm run build` made.
  *
+ * `incus-ts-client` is refused if the build had no QuickJS, unless `--quickjs-optional` is given.
+ *
  * By name only:
  * - `client-branch` commits the library to the branch `client-library`, of this repository or of the one that `--repository`
  *   names, for `npm install git+URL#client-library`;
  * - `client-npm` is the command line as an npm package, for every system that Node runs on;
  * - `client-executables` is the command line as single executables for Linux, Windows and macOS. Fetches their Node from npm.
  */
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { commitClientBranch } from './client-branch.mjs';
@@ -20,6 +23,7 @@ import { root } from './place.mjs';
 const options = {
   out: { type: 'string', default: join(root, 'dist') },
   version: { type: 'string' },
+  'quickjs-optional': { type: 'boolean', default: false },
   repository: { type: 'string', default: root },
 };
 const { positionals, values } = parseArgs({ allowPositionals: true, options });
@@ -39,4 +43,10 @@ if (unknown.length > 0) {
   console.error(`package: nothing is called ${unknown.join(', ')}; there are ${Object.keys(all).join(', ')}`);
   process.exit(2);
 }
-for (const name of positionals.length > 0 ? positionals : Object.keys(KINDS)) console.log(all[name]());
+const wanted = positionals.length > 0 ? positionals : Object.keys(KINDS);
+if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !existsSync(join(root, 'apps/incus/dist/incus-quick'))) {
+  console.error(`package: the build has no QuickJS, so every command of the client would start Node and take about 50 ms longer.
+Install micromamba or set QUICKJS=DIRECTORY, then run "npm run build" again. To pack without it, add --quickjs-optional.`);
+  process.exit(1);
+}
+for (const name of wanted) console.log(all[name]());

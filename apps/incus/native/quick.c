@@ -1,7 +1,7 @@
 /*
  * incus-quick: runs the command line's own JavaScript in QuickJS, which starts in a millisecond where Node needs fifty.
  *
- * incus-quick BYTECODE NODE SCRIPT ARGUMENTS...   what the code cannot do here it hands over: NODE SCRIPT ARGUMENTS... runs instead
+ * incus-quick BYTECODE NODE SCRIPT ARGUMENTS...   runs the command, or starts NODE SCRIPT ARGUMENTS... before it does anything
  * incus-quick --compile SOURCE BYTECODE           part of the build
  *
  * This file holds system calls and nothing else. What is made of them is in src/quick.
@@ -17,6 +17,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -25,12 +26,12 @@
 #include <unistd.h>
 
 #define READ_MAX (256 * 1024)
-#define POLL_MAX 64
+#define INPUT_WAIT_MS 50
 
 extern char **environ;
 static char **node_argv;
 static volatile uint32_t caught;
-/* Something has happened that must not happen twice. */
+/* The command has connected or written something, so Node cannot take over any more. */
 static int is_committed;
 
 /* An error as Node has it: with code, system call and path. */
@@ -59,16 +60,10 @@ static _Noreturn void hand_over(void) {
     _exit(127);
 }
 
-/* Returns only when it is too late for that. */
+/* Returns only if the command has begun. */
 static JSValue js_hand_over(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
     (void)js, (void)self, (void)argc, (void)argv;
     if (!is_committed) hand_over();
-    return JS_UNDEFINED;
-}
-
-static JSValue js_commit(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
-    (void)js, (void)self, (void)argc, (void)argv;
-    is_committed = 1;
     return JS_UNDEFINED;
 }
 
@@ -138,17 +133,17 @@ static const uint8_t *bytes_of(JSContext *js, JSValueConst *argv, size_t *length
     return NULL;
 }
 
-/* write(fd, buffer, offset, length): writes all of it. When the reader of the output is gone, exits with 141, as after SIGPIPE. */
+/* write(fd, buffer, offset, length): writes all of it. */
 static JSValue js_write(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
     (void)self, (void)argc;
     size_t length, at = 0;
     int fd = int_of(js, argv[0]);
     const uint8_t *bytes = bytes_of(js, argv + 1, &length);
     if (!bytes && length > 0) return JS_EXCEPTION;
+    is_committed = 1;
     while (at < length) {
         ssize_t put = write(fd, bytes + at, length - at);
         if (put >= 0) at += (size_t)put;
-        else if (errno == EPIPE && fd <= 2) _exit(141);
         else if (errno == EAGAIN) poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1);
         else if (errno != EINTR) return failed(js, "write", NULL);
     }
@@ -183,6 +178,7 @@ static JSValue js_connect(JSContext *js, JSValueConst self, int argc, JSValueCon
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     JSValue result;
     int fd = -1;
+    is_committed = 1;
     if (strlen(path) >= sizeof address.sun_path) errno = ENAMETOOLONG;
     else {
         strcpy(address.sun_path, path);
@@ -213,32 +209,40 @@ static JSValue js_close(JSContext *js, JSValueConst self, int argc, JSValueConst
 /* poll(descriptors, milliseconds): those that can be read, or written where ~fd was given; -1 waits for ever */
 static JSValue js_poll(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
     (void)self, (void)argc;
-    struct pollfd polled[POLL_MAX];
     JSValue length = JS_GetPropertyStr(js, argv[0], "length");
     int count = int_of(js, length);
-    if (count > POLL_MAX) return JS_ThrowRangeError(js, "too many connections");
+    struct pollfd *polled = calloc((size_t)count + 1, sizeof *polled);
+    if (!polled) return JS_ThrowOutOfMemory(js);
     for (int at = 0; at < count; at++) {
         JSValue fd = JS_GetPropertyUint32(js, argv[0], (uint32_t)at);
         int value = int_of(js, fd);
         polled[at] = (struct pollfd){.fd = value < 0 ? ~value : value, .events = value < 0 ? POLLOUT : POLLIN};
     }
     JSValue ready = JS_NewArray(js);
-    if (poll(polled, (nfds_t)count, int_of(js, argv[1])) <= 0) return ready;
+    /* Signals are blocked until the wait begins, so that none arrives unnoticed just before it. */
+    sigset_t all, before;
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, &before);
+    int ms = caught ? 0 : int_of(js, argv[1]);
+    struct timespec limit = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
+    int status = ppoll(polled, (nfds_t)count, ms < 0 ? NULL : &limit, &before);
+    sigprocmask(SIG_SETMASK, &before, NULL);
     uint32_t found = 0;
-    for (int at = 0; at < count; at++)
+    for (int at = 0; status > 0 && at < count; at++)
         if (polled[at].revents) JS_SetPropertyUint32(js, ready, found++, JS_NewInt32(js, polled[at].events == POLLOUT ? ~polled[at].fd : polled[at].fd));
+    free(polled);
     return ready;
 }
 
-/* Whether standard input is at its end. Reads nothing, because Node may read it later. Waits until there is data or the end. */
+/* Whether standard input is at its end. Reads nothing, because Node may read it later. A pipe gets a moment to close. */
 static JSValue js_input_ended(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
     (void)self, (void)argc, (void)argv;
     struct stat input;
     int length = 1;
-    if (fstat(0, &input) < 0) return failed(js, "read", NULL);
+    if (fstat(0, &input) < 0) return JS_FALSE;
     if (S_ISREG(input.st_mode)) length = lseek(0, 0, SEEK_CUR) < input.st_size;
     else if (S_ISCHR(input.st_mode)) length = input.st_rdev != makedev(1, 3);
-    else if (poll(&(struct pollfd){.fd = 0, .events = POLLIN}, 1, -1) < 0 || ioctl(0, FIONREAD, &length) < 0) length = 1;
+    else if (poll(&(struct pollfd){.fd = 0, .events = POLLIN}, 1, INPUT_WAIT_MS) <= 0 || ioctl(0, FIONREAD, &length) < 0) length = 1;
     return JS_NewBool(js, length == 0);
 }
 
@@ -266,22 +270,6 @@ static JSValue js_now(JSContext *js, JSValueConst self, int argc, JSValueConst *
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return JS_NewFloat64(js, (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6);
-}
-
-/* localTime(seconds): [`2006/01/02 15:04`, abbreviation of the zone] */
-static JSValue js_local_time(JSContext *js, JSValueConst self, int argc, JSValueConst *argv) {
-    (void)self, (void)argc;
-    double seconds = 0;
-    JS_ToFloat64(js, &seconds, argv[0]);
-    time_t at = (time_t)seconds;
-    struct tm local;
-    char text[64];
-    localtime_r(&at, &local);
-    strftime(text, sizeof text, "%Y/%m/%d %H:%M", &local);
-    JSValue result = JS_NewArray(js);
-    JS_SetPropertyUint32(js, result, 0, JS_NewString(js, text));
-    JS_SetPropertyUint32(js, result, 1, JS_NewString(js, local.tm_zone));
-    return result;
 }
 
 /* terminal(fd): [columns, rows], or undefined when it is no terminal */
@@ -332,7 +320,6 @@ static JSValue new_host(JSContext *js, int argc, char **argv) {
     JS_SetPropertyStr(js, host, "env", env);
     JS_SetPropertyStr(js, host, "uid", JS_NewInt32(js, (int32_t)geteuid()));
     add(js, host, "handOver", js_hand_over, 0);
-    add(js, host, "commit", js_commit, 0);
     add(js, host, "exit", js_exit, 1);
     add(js, host, "readFile", js_read_file, 1);
     add(js, host, "mode", js_mode, 2);
@@ -348,7 +335,6 @@ static JSValue new_host(JSContext *js, int argc, char **argv) {
     add(js, host, "catchSignal", js_catch_signal, 2);
     add(js, host, "caught", js_caught, 0);
     add(js, host, "now", js_now, 0);
-    add(js, host, "localTime", js_local_time, 1);
     add(js, host, "terminal", js_terminal, 1);
     add(js, host, "encode", js_encode, 1);
     add(js, host, "decode", js_decode, 3);
@@ -372,8 +358,6 @@ static int compile(JSRuntime *runtime, JSContext *js, const char *from, const ch
 
 /* What goes wrong in a command is printed by the command. What arrives here is a fault of this program. */
 static _Noreturn void broken(JSContext *js) {
-    const char *mode = getenv("INCUS_QUICK");
-    if (!is_committed && (!mode || strcmp(mode, "only") != 0)) hand_over();
     const char *text = JS_ToCString(js, JS_GetException(js));
     fprintf(stderr, "Error: %s\n", text ? text : "incus-quick failed");
     _exit(1);
@@ -389,10 +373,25 @@ static int is_for_us(int argc, char **argv) {
     return 0;
 }
 
+/* Opens /dev/null for each closed standard stream, as Node and Go do. Otherwise the next file or socket would become that stream. */
+static void fill_standard_streams(void) {
+    for (int fd = 0; fd <= 2; fd++)
+        if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd) _exit(1);
+}
+
+/* Each instance of "incus stop" takes a connection. Node and Go raise this limit, too. */
+static void raise_file_limit(void) {
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) < 0) return;
+    files.rlim_cur = files.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &files);
+}
+
 int main(int argc, char **argv) {
     int is_compiler = argc == 4 && strcmp(argv[1], "--compile") == 0;
     if (argc < 4) return fprintf(stderr, "incus-quick: is started by incus\n"), 2;
     node_argv = argv + 2;
+    fill_standard_streams();
     if (!is_compiler && !is_for_us(argc, argv)) hand_over();
     JSRuntime *runtime = JS_NewRuntime();
     JSContext *js = JS_NewContext(runtime);
@@ -402,6 +401,8 @@ int main(int argc, char **argv) {
     struct stat file;
     const uint8_t *bytes = fd < 0 || fstat(fd, &file) < 0 ? MAP_FAILED : mmap(NULL, (size_t)file.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
     if (bytes == MAP_FAILED) hand_over();
+    close(fd);
+    raise_file_limit();
     JSValue global = JS_GetGlobalObject(js);
     JS_SetPropertyStr(js, global, "host", new_host(js, argc - 4, argv + 4));
     JSValue code = JS_ReadObject(js, bytes, (size_t)file.st_size, JS_READ_OBJ_BYTECODE);

@@ -25,7 +25,7 @@ export interface TlsAddress {
   readonly serverCertificate?: string | undefined;
 }
 
-export type ConnectOptions = (SocketAddress | TlsAddress) & Pick<ClientOptions, 'project' | 'target' | 'userAgent'>;
+export type ConnectOptions = (SocketAddress | TlsAddress) & Pick<ClientOptions, 'project' | 'target' | 'userAgent' | 'onWarning'>;
 
 /** A server, by default the one of this machine. Nothing is sent before the first call. */
 export async function connect(options: ConnectOptions = {}): Promise<Incus> {

@@ -1,10 +1,15 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import { pipeline } from 'node:stream';
+import { nameServerInErrors } from './lost-connection.js';
 import type { TransportRequest, Upgraded } from './transport.js';
+import { daemonAt } from './unix-failure.js';
 
 export type Starter = (options: RequestOptions) => ClientRequest;
 
 const KEEP_ALIVE_MS = 15_000;
+
+const serverOf = ({ socketPath, host, port }: RequestOptions): string =>
+  socketPath === undefined ? `the server ${host} (port ${port})` : daemonAt(socketPath);
 
 function headersOf(request: TransportRequest): Record<string, string> {
   const { body } = request;
@@ -33,7 +38,10 @@ function send(call: ClientRequest, request: TransportRequest): void {
 export function exchange(start: Starter, request: TransportRequest, options: RequestOptions, mayRetry = true): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const call = start({ ...options, method: request.method, path: request.path, headers: headersOf(request), signal: request.signal });
-    call.once('response', resolve);
+    call.once('response', (reply) => {
+      nameServerInErrors(reply, serverOf(options));
+      resolve(reply);
+    });
     call.once('error', (error: NodeJS.ErrnoException) => {
       const stale = call.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
       const repeatable = request.body === undefined || typeof request.body === 'string' || request.body instanceof Uint8Array;
@@ -57,7 +65,10 @@ export function exchangeUpgrade(start: Starter, request: TransportRequest, optio
     });
     // Such a connection may be silent for hours; a peer that is gone must be noticed all the same.
     call.once('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS));
-    call.once('upgrade', (reply, socket, head) => resolve({ socket, head, headers: reply.headers }));
+    call.once('upgrade', (reply, socket, head) => {
+      nameServerInErrors(socket, serverOf(options));
+      resolve({ socket, head, headers: reply.headers });
+    });
     call.once('response', resolve);
     call.once('error', reject);
     send(call, request);

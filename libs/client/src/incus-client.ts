@@ -5,6 +5,7 @@ import type { Operation } from '@incus/api/operation.js';
 import type { Server } from '@incus/api/server.js';
 import { ApiError } from './api-error.js';
 import { EventStream } from './event-stream.js';
+import { warningsOf } from './reply-warnings.js';
 import { RunningOperation } from './running-operation.js';
 import type { CallOptions, Query, Reply, Versioned } from './calls.js';
 import { appendQuery } from './calls.js';
@@ -19,6 +20,8 @@ export interface ClientOptions {
   readonly userAgent?: string | undefined;
   /** Sent with every request; OIDC puts its token here. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** Called for each warning on a successful reply, for example when a cluster member could not apply the change. */
+  readonly onWarning?: ((text: string) => void) | undefined;
 }
 
 export { path } from './calls.js';
@@ -194,7 +197,7 @@ export class IncusClient {
     throw new ApiError(reply.statusCode ?? 0, `Dialing failed: expected status code 101 got ${String(reply.statusCode)}`);
   }
 
-  private send(method: string, url: string, options: CallOptions): Promise<IncomingMessage> {
+  private async send(method: string, url: string, options: CallOptions): Promise<IncomingMessage> {
     const { body } = options;
     const headers: Record<string, string> = this.commonHeaders();
     if (options.etag) headers['if-match'] = options.etag;
@@ -207,7 +210,9 @@ export class IncusClient {
       headers['content-type'] = 'application/json';
     }
     Object.assign(headers, options.headers);
-    return this.transport.request({ method, path: url, headers, body: payload, signal: options.signal });
+    const reply = await this.transport.request({ method, path: url, headers, body: payload, signal: options.signal });
+    if ((reply.statusCode ?? 0) < 400) for (const text of warningsOf(reply.headers)) this.options.onWarning?.(text);
+    return reply;
   }
 
   private commonHeaders(): Record<string, string> {

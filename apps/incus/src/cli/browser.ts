@@ -1,4 +1,6 @@
 import { spawn } from 'node:child_process';
+import { printWarning } from '../output/stdio.js';
+import { startFailure } from '../output/system-error.js';
 
 /** What BROWSER names, or what the desktop opens addresses with. */
 export function browserCall(
@@ -12,11 +14,11 @@ export function browserCall(
   return [platform === 'darwin' ? 'open' : 'xdg-open', url];
 }
 
-/** Where there is no browser, the address was printed. */
+/** Callers print the address, too. */
 export function openBrowser(url: string): void {
   const [program, ...args] = browserCall(url);
   if (program === undefined) return;
   spawn(program, args, { stdio: 'ignore', detached: true })
-    .on('error', () => undefined)
+    .on('error', (error) => printWarning(startFailure(program, error, 'Open the address yourself, or set BROWSER').message))
     .unref();
 }

@@ -41,7 +41,7 @@ export class Cli {
 
   /** Like server(), for remotes that may only have images. The instance connection is used where it exists. */
   imageServer(remote: string): Promise<IncusClient> {
-    return this.servers.get(remote) ?? imageServer(this.config, remote, this.cacheDir());
+    return this.servers.get(remote) ?? imageServer(this.config, remote, () => this.cacheDir());
   }
 
   /** Splits `remote:name` and connects. */

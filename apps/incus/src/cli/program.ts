@@ -12,24 +12,38 @@ import { helpText, usageText } from './help.js';
 import { findCommand, resolve, stripFlags, without } from './resolve.js';
 import { lxdFlagHabit, lxdHabit } from './lxd-habits.js';
 import { suggestions } from './suggest.js';
+import type { ClientConfig } from '../config/client-config.js';
 import { print, printError, printErrorLine, printLine } from '../output/stdio.js';
 import { quoted } from '../output/go-text.js';
 import { VERSION } from '../version.js';
 
 const PROGRAM = 'incus';
 
+/** A command line that has been parsed and has not run yet. */
+export interface Invocation {
+  /** From the top-level command down. */
+  readonly names: readonly string[];
+  readonly args: readonly string[];
+  readonly flags: ParsedFlags['values'];
+  /** Names of the flags that were given. */
+  readonly given: ReadonlySet<string>;
+  readonly config: ClientConfig;
+}
+
 /** The command tree and how a command line becomes a call. */
 export class Program {
   constructor(
     private readonly commands: readonly LazyCommand[],
-    private readonly chosen: (names: readonly string[]) => void = () => undefined,
+    private readonly chosen: (invocation: Invocation) => void = () => undefined,
   ) {}
 
   /** Runs one command line; returns the exit code. Mistakes and failures are thrown. */
   async run(argv: readonly string[]): Promise<number> {
     if (argv[0]?.startsWith('__complete') === true) {
       const { answerShell } = await import('../completion/answer.js');
-      return answerShell(this.commands, argv);
+      return answerShell(this.commands, argv, ({ config }) =>
+        this.chosen({ names: ['__complete'], args: argv.slice(1), flags: {}, given: new Set(), config }),
+      );
     }
     const rootFlags: FlagSet = { ...GLOBAL_FLAGS, ...ALL_FLAG };
     const [word, ...others] = stripFlags(rootFlags, argv);
@@ -58,8 +72,8 @@ export class Program {
       const habit = lxdHabit(names, parsed.args) || lxdHabit([...names, extra ?? ''], parsed.args.slice(1));
       if (extra !== undefined) throw new Error(`unknown command ${quoted(extra)} for ${quoted(help.path.join(' '))}${habit}`);
     }
-    this.chosen(names);
     const cli = await Cli.start(globalValues(command, parsed));
+    this.chosen({ names, args: parsed.args, flags: parsed.values, given: parsed.changed, config: cli.config });
     await firstRun(cli, names);
     if (command.run === undefined) {
       if (command.runnable) printError(usageText(command, help));

@@ -1,18 +1,18 @@
 import { messageOf } from '@incus/base/fault.js';
 import { expandAlias } from './aliases.js';
-import { Program } from './program.js';
+import { type Invocation, Program } from './program.js';
 import { joinWords } from './shell-words.js';
 import { COMMANDS } from '../commands/tree.js';
 import { ClientConfig } from '../config/client-config.js';
 import { printErrorLine } from '../output/stdio.js';
-import { systemErrorText } from '../output/system-error.js';
+import { startFailure, systemErrorText } from '../output/system-error.js';
 
 /** Where another program was named, runs it in our place and returns its exit code. */
 async function runOther(argv: readonly string[]): Promise<number> {
   const { spawnSync } = await import('node:child_process');
   const [program, ...args] = argv as [string, ...string[]];
   const { error, status, signal } = spawnSync(program, args, { stdio: 'inherit', env: { ...process.env, INCUS_ALIASES: '1' } });
-  if (error) throw new Error(`Processing aliases failed: ${error.message}`);
+  if (error) throw new Error(`Processing aliases failed: ${startFailure(program, error, 'Check "incus alias list"').message}`);
   if (signal !== null) process.kill(process.pid, signal);
   return status ?? 1;
 }
@@ -30,10 +30,10 @@ async function runExpansion(program: Program, argv: readonly string[]): Promise<
 /**
  * Runs one command line.
  *
- * @param chosen Called before the command runs, with its names from the top-level one down.
+ * @param chosen Called before the command runs or sends a request.
  * @returns the exit code; mistakes and failures are thrown
  */
-export async function run(argv: readonly string[], chosen?: (names: readonly string[]) => void): Promise<number> {
+export async function run(argv: readonly string[], chosen?: (invocation: Invocation) => void): Promise<number> {
   const program = new Program(COMMANDS, chosen);
   // Set inside of an expansion, so that aliases may use commands of the same name.
   if (process.env['INCUS_ALIASES'] === '1') return runExpansion(program, argv);

@@ -6,6 +6,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path, readBody } from '@incus/client/incus-client.js';
 import { command } from '../cli/command.js';
 import { boolFlag, textFlag } from '../cli/flags.js';
+import { ifFound } from '../cli/if-found.js';
 import { isZeroTime, localDate, localDateOrEmpty } from '../output/dates.js';
 import { byBytes } from '../output/go-text.js';
 import { yesNo } from '../output/columns.js';
@@ -71,8 +72,9 @@ async function instanceInfo(client: IncusClient, name: string, showLog: boolean)
   if (!showLog) return;
   const file = { container: 'lxc.log', 'virtual-machine': 'qemu.log' }[type];
   if (file === undefined) throw new Error(`Unsupported instance type: ${type}`);
-  const log = await readBody(await client.stream('GET', path`/1.0/instances/${name}/logs/${file}`));
-  printLine(`\nLog:\n\n${log.toString()}`);
+  // An instance that never ran has no log file.
+  const reply = await ifFound(client.stream('GET', path`/1.0/instances/${name}/logs/${file}`));
+  printLine(`\nLog:\n\n${reply === undefined ? '' : (await readBody(reply)).toString()}`);
 }
 
 function headText(instance: InstanceFull, type: string, clustered: boolean): string {

@@ -1,4 +1,5 @@
 import { messageOf } from '@incus/base/fault.js';
+import type { Cli } from '../cli/cli.js';
 import type { LazyCommand } from '../cli/command.js';
 import { print, printErrorLine } from '../output/stdio.js';
 import { complete } from './complete.js';
@@ -12,10 +13,15 @@ const NO_FILES = 4;
  * Answers `__complete WORDS`: a line for each suggestion, its explanation after a tab, and last a colon and the bits.
  *
  * @param argv `__completeNoDesc` leaves the explanations out
+ * @param started Called before the first request.
  */
-export async function answerShell(commands: readonly LazyCommand[], [question, ...words]: readonly string[]): Promise<number> {
+export async function answerShell(
+  commands: readonly LazyCommand[],
+  [question, ...words]: readonly string[],
+  started: (cli: Cli) => void,
+): Promise<number> {
   try {
-    const { suggestions, takesFiles } = await complete(commands, words);
+    const { suggestions, takesFiles } = await complete(commands, words, started);
     const withAbout = question === '__complete';
     const lines = suggestions.map(({ text, about }) => {
       const [line = ''] = (about ?? '').split('\n');

@@ -15,11 +15,16 @@ const ROOT_FLAGS: FlagSet = { ...GLOBAL_FLAGS, ...ALL_FLAG };
  * What the last of the words after the program's name could become; the empty text is a word not begun. Names come from the
  * server, which is asked with the flags that were given so far.
  */
-export async function complete(commands: readonly LazyCommand[], words: readonly string[]): Promise<Completion> {
+export async function complete(
+  commands: readonly LazyCommand[],
+  words: readonly string[],
+  started?: (cli: Cli) => void,
+): Promise<Completion> {
   const typed = words.at(-1) ?? '';
   const before = words.slice(0, -1);
   const [name, topic] = stripFlags(ROOT_FLAGS, before);
   const cli = await Cli.start(globalValues(before));
+  started?.(cli);
   if (name === undefined) return completeFlags(cli, ROOT_FLAGS, before, typed) ?? listed([...visible(commands), ...aliasesOf(cli)], typed);
   if (name === 'help' && topic === undefined) return listed(visible(commands), typed);
   const word = name === 'help' ? topic! : name;

@@ -5,6 +5,7 @@ import { UnixTransport } from '@incus/client/unix-transport.js';
 import { USER_AGENT } from '../version.js';
 import type { Transport } from '@incus/client/transport.js';
 import type { ClientConfig, Remote } from './client-config.js';
+import { CLIENT_OPTIONS } from './client-options.js';
 import { LoggingTransport } from './logging-transport.js';
 import { RememberingTransport } from './remembered-reads.js';
 import { SlowAnswers } from './slow-answers.js';
@@ -24,8 +25,8 @@ function unixClient(config: ClientConfig, remote: Remote, project: string | unde
   const path = remote.addr.replace(/^unix:/, '').replace(/^\/\//, '');
   const address = socketAddress(path);
   return new IncusClient(accepting(config, observed(config, new UnixTransport(address.path))), {
+    ...CLIENT_OPTIONS,
     project: project ?? address.project,
-    userAgent: USER_AGENT,
   });
 }
 
@@ -47,7 +48,7 @@ async function tlsClient(config: ClientConfig, name: string, remote: Remote, pro
     authority: withCertificate ? readText(`${base}.ca`) : undefined,
   });
   const shown = remote.authType === 'oidc' ? await withLogin(config, name, transport) : transport;
-  return new IncusClient(accepting(config, observed(config, shown)), { project, userAgent: USER_AGENT });
+  return new IncusClient(accepting(config, observed(config, shown)), { ...CLIENT_OPTIONS, project });
 }
 
 async function withLogin(config: ClientConfig, name: string, transport: Transport): Promise<Transport> {
@@ -66,7 +67,7 @@ async function streamsClient(config: ClientConfig, name: string, remote: Remote,
   const certificate = readText(config.serverCertificatePath(name)) ?? '';
   const web = new WebClient({ certificate, userAgent: USER_AGENT });
   const client = new SimplestreamsClient(web, remote.addr, cacheDir === undefined ? undefined : new DocumentFiles(cacheDir));
-  return new IncusClient(observed(config, new SimplestreamsTransport(client, certificate)), { userAgent: USER_AGENT });
+  return new IncusClient(observed(config, new SimplestreamsTransport(client, certificate)), CLIENT_OPTIONS);
 }
 
 function projectOf(config: ClientConfig, remote: Remote): string | undefined {
@@ -88,10 +89,10 @@ export async function instanceServer(config: ClientConfig, name: string): Promis
 }
 
 /** A client of a remote that has images, by whatever protocol. @param cacheDir Where lists of images are kept between runs */
-export async function imageServer(config: ClientConfig, name: string, cacheDir?: string): Promise<IncusClient> {
+export async function imageServer(config: ClientConfig, name: string, cacheDir?: () => string | undefined): Promise<IncusClient> {
   const remote = config.remotes.get(name);
   if (remote === undefined) throw new Error(`The remote "${name}" doesn't exist`);
-  if (remote.protocol === 'simplestreams') return streamsClient(config, name, remote, cacheDir);
+  if (remote.protocol === 'simplestreams') return streamsClient(config, name, remote, cacheDir?.());
   const project = remote.public ? undefined : projectOf(config, remote);
   return remote.addr.startsWith('unix:') ? unixClient(config, remote, project) : tlsClient(config, name, remote, project);
 }

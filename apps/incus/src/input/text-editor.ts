@@ -6,6 +6,7 @@ import { isatty } from 'node:tty';
 import { messageOf } from '@incus/base/fault.js';
 import { decodeText } from '@incus/base/text-encoding.js';
 import { printErrorLine, printLine } from '../output/stdio.js';
+import { startFailure } from '../output/system-error.js';
 import { readLine } from './ask.js';
 import { findProgram } from './find-program.js';
 import { readStdin } from './key-values.js';
@@ -29,9 +30,9 @@ export function editorCall(path: string, env: NodeJS.ProcessEnv = process.env, p
 /** Opens a file in the user's editor. */
 export function editFile(path: string): void {
   const { program, args, shell } = editorCall(path);
-  const { error, status } = spawnSync(program, args, { stdio: 'inherit', shell });
-  if (error) throw error;
-  if (status !== 0) throw new Error(`exit status ${String(status)}`);
+  const { error, status, signal } = spawnSync(program, args, { stdio: 'inherit', shell });
+  if (error) throw startFailure(program, error, 'Install it, or name a different editor in VISUAL or EDITOR');
+  if (status !== 0) throw new Error(`The editor "${program}" failed (${signal ?? `exit status ${String(status)}`}). Nothing was changed`);
 }
 
 /** Lets the user edit a text in a temporary `.yaml` file and returns the outcome, in whatever encoding the editor chose. */

@@ -1,6 +1,16 @@
-import { localDate } from './local-date.js';
+import { timeZoneOf, windowsZone } from './time-zone.js';
+import type { TimeZone } from './zone-rule.js';
 
-export { localDate };
+let ownZone: TimeZone | undefined;
+const localZone = (): TimeZone => (ownZone ??= process.platform === 'win32' ? windowsZone : timeZoneOf(process.env['TZ']));
+
+/** `2006/01/02 15:04 MST`, the layout of every table. */
+export function localDate(time: string, zone: TimeZone = localZone()): string {
+  const seconds = Math.floor(Date.parse(time) / 1000);
+  const { offsetSeconds, name } = zone(seconds);
+  const [day, clock] = new Date((seconds + offsetSeconds) * 1000).toISOString().split('T');
+  return `${day!.replaceAll('-', '/')} ${clock!.slice(0, 5)} ${name}`;
+}
 
 /** Go's zero time and everything before the year 1: "never". */
 export const isZeroTime = (time: string | null | undefined): boolean => !time || time.startsWith('0001-01-01T00:00:00Z');

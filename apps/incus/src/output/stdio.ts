@@ -1,9 +1,18 @@
 import { writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { visibleText } from './visible-text.js';
+import { systemErrorText } from './system-error.js';
+import { visibleLine, visibleText } from './visible-text.js';
 
 /** Long enough not to spin, short enough not to be felt. */
 const RETRY_MS = 2;
+
+/** Exits as after SIGPIPE if the reader is gone. Otherwise returns the error to report. */
+function writeFailure(fd: number, cause: unknown): Error {
+  const { code, message } = cause as NodeJS.ErrnoException;
+  if (code === 'EPIPE') process.exit(141);
+  const path = fd === 1 ? '/dev/stdout' : '/dev/stderr';
+  return new Error(systemErrorText({ code, syscall: 'write', path }) ?? `write ${path}: ${code ?? message}`, { cause });
+}
 
 /** Writes everything before returning, so that no output is lost when the process ends. */
 function writeAll(fd: number, data: string | Uint8Array): void {
@@ -18,9 +27,7 @@ function writeAll(fd: number, data: string | Uint8Array): void {
     try {
       at += writeSync(fd, bytes, at);
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (code === 'EPIPE') process.exit(141); // as if SIGPIPE had ended us: nobody reads any more
-      if (code !== 'EAGAIN') throw error;
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw writeFailure(fd, error);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS);
     }
   }
@@ -41,11 +48,18 @@ export const printError = (text: string): void => writeAll(2, visibleText(text))
 
 export const printErrorLine = (text = ''): void => printError(`${text}\n`);
 
+/** One line on standard error, also with `--quiet`. */
+export const printWarning = (text: string): void => printErrorLine(`Warning: ${visibleLine(text)}`);
+
+/** Ends a command whose streamed output cannot be written. */
+export function exitOnWriteError(fd: number, error: unknown): never {
+  const { message } = writeFailure(fd, error);
+  if (fd === 1) printErrorLine(`Error: ${message}`);
+  return process.exit(1);
+}
+
 /** For commands that stream to process.stdout: its reader may go away at any time. */
 export function exitOnClosedOutput(): void {
-  for (const stream of [process.stdout, process.stderr]) {
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      process.exit(error.code === 'EPIPE' ? 141 : 1);
-    });
-  }
+  process.stdout.on('error', (error) => exitOnWriteError(1, error));
+  process.stderr.on('error', (error) => exitOnWriteError(2, error));
 }

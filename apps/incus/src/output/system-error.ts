@@ -1,6 +1,7 @@
 /** What Go says for the same errors; stock shows them to users as they are. */
 const TEXTS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
+  EBADF: 'bad file descriptor',
   EBUSY: 'device or resource busy',
   ECONNREFUSED: 'connection refused',
   EEXIST: 'file exists',
@@ -34,4 +35,10 @@ export async function onFiles<T>(work: () => T | Promise<T>): Promise<T> {
     const text = systemErrorText(error);
     throw text === undefined ? error : new Error(text, { cause: error });
   }
+}
+
+/** The error for a program that could not be started. @param advice The user's next step */
+export function startFailure(program: string, cause: NodeJS.ErrnoException, advice: string): Error {
+  const reason = cause.code === 'ENOENT' ? 'the program was not found' : (TEXTS[cause.code ?? ''] ?? cause.message);
+  return new Error(`Cannot run "${program}": ${reason}. ${advice}`, { cause });
 }

@@ -66,7 +66,7 @@ export class Connection {
   }
 
   private async need(): Promise<void> {
-    if (!(await this.more())) throw new Error('socket hang up');
+    if (!(await this.more())) throw Object.assign(new Error('The peer closed the connection'), { code: 'ECONNRESET' });
   }
 
   private async more(): Promise<boolean> {

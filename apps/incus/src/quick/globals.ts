@@ -2,17 +2,13 @@ import { FORWARDED } from '../commands/instance/exec-signals.js';
 import { QuickBuffer } from './bytes.js';
 import { host, needNode } from './host.js';
 import { clearTimer, type Deadline, offSignal, onSignal, setTimer, turn } from './loop.js';
-import { writeOutput } from './output.js';
 
-/** Globals of Node that the language lacks. What is missing here lets Node take over. */
+/** Globals of Node that the language lacks. */
 const process = {
   argv: ['incus', 'incus', ...host.args],
   env: host.env,
   platform: 'linux',
-  exit(code = 0): never {
-    writeOutput();
-    return host.exit(code);
-  },
+  exit: (code = 0): never => host.exit(code),
   geteuid: () => host.uid,
   on: (name: string, listener: () => void) => onSignal(signalOf(name), listener),
   off: (name: string, listener: () => void) => offSignal(signalOf(name), listener),

@@ -3,10 +3,8 @@ export interface Host {
   readonly args: readonly string[];
   readonly env: Record<string, string | undefined>;
   readonly uid: number;
-  /** Lets Node run the command from its beginning. Returns only after `commit`. */
+  /** Lets Node run the command. Returns only if the command has begun: after the first `connect` or `write`. */
   handOver(): void;
-  /** Call before something happens that must not happen twice: a change is sent, or output is written. */
-  commit(): void;
   exit(code: number): never;
   readFile(path: string): ArrayBuffer;
   mode(path: string, follow: boolean): number;
@@ -28,7 +26,6 @@ export interface Host {
   /** Signals that came since the last call, as bits. */
   caught(): number;
   now(): number;
-  localTime(seconds: number): [text: string, zone: string];
   terminal(fd: number): [columns: number, rows: number] | undefined;
   encode(text: string): ArrayBuffer;
   decode(bytes: ArrayBuffer, offset: number, length: number): string;
@@ -40,12 +37,15 @@ declare global {
 
 export const { host } = globalThis;
 
-/**
- * For what only Node can do: it runs the command from its beginning.
- *
- * @throws Error when it is too late for that
- */
+/** Lets Node run the command. Once the command has begun, a call is a bug: `runtime-choice.ts` should have chosen Node. */
 export function needNode(what: string): never {
-  if (host.env['INCUS_QUICK'] !== 'only') host.handOver();
-  throw new Error(`This command needs Node for ${what}. Run it again with INCUS_QUICK=off`);
+  const isForbidden = host.env['INCUS_QUICK'] === 'only';
+  if (!isForbidden) host.handOver();
+  const text = isForbidden
+    ? `This command needs Node for ${what}, and INCUS_QUICK is "only"`
+    : `incus-quick does not support ${what}. The command may have taken effect. Please report this bug`;
+  // No exception: a caller could take it for an error of the server.
+  const bytes = host.encode(`Error: ${text}\n`);
+  host.write(2, bytes, 0, bytes.byteLength);
+  return host.exit(1);
 }

@@ -1,8 +1,4 @@
 import { host } from './host.js';
-import { writeOutput } from './output.js';
-
-/** A command that waits for longer than this prints its output so far. */
-const QUIET_MS = 100;
 
 interface Timer {
   readonly atMs: number;
@@ -60,17 +56,13 @@ export function offSignal(number: number, listener: () => void): void {
 export function turn(): void {
   if (waiting.size === 0 && timers.size === 0) throw new Error('The command stopped without an end');
   const nextMs = Math.min(...[...timers.values()].map(({ atMs }) => atMs)) - host.now();
-  let ready = host.poll([...waiting.keys()], wholeMs(Math.min(nextMs, QUIET_MS)));
-  if (ready.length === 0 && nextMs > QUIET_MS) {
-    writeOutput();
-    ready = host.poll([...waiting.keys()], wholeMs(nextMs - QUIET_MS));
-  }
+  const ready = host.poll([...waiting.keys()], wholeMs(nextMs));
   for (const fd of ready) {
     const resolve = waiting.get(fd);
     waiting.delete(fd);
     resolve?.();
   }
-  const caught = signalListeners.size === 0 ? 0 : host.caught();
+  const caught = host.caught();
   for (const [number, listeners] of signalListeners) if ((caught & (1 << number)) !== 0) for (const listener of listeners) listener();
   const nowMs = host.now();
   for (const [id, { atMs, work }] of timers)

@@ -1,30 +1,18 @@
 /** The command line in QuickJS, see `docs/decisions/0021-commands-without-node.md`. */
 import './globals.js';
 import { report, run } from '../cli/run.js';
-import { host } from './host.js';
-import { changes } from './transport.js';
+import type { Invocation } from '../cli/program.js';
+import { existsSync } from './node-fs.js';
+import { isatty } from './node-tty.js';
+import { host, needNode } from './host.js';
+import { reasonForNode } from './runtime-choice.js';
 
-/** Something that only Node has was missing. */
-const isOurs = (error: unknown): boolean => error instanceof TypeError || error instanceof ReferenceError || error instanceof RangeError;
+function chooseRuntime(invocation: Invocation): void {
+  const reason = reasonForNode(invocation, { isTerminal: isatty, inputEnded: () => host.inputEnded(), exists: existsSync });
+  if (reason !== undefined) needNode(reason);
+}
 
-/** Commands that change something and need nothing of Node after that. */
-const CHANGING = /^(add|attach|create|delete|detach|exec|launch|pause|remove|rename|restart|restore|resume|set|start|stop|unset)$/;
-/** After their change these write the client's own configuration. */
-const CONFIGURING = new Set(['project', 'remote']);
-/** Tokens for clients and members, and consoles, are for Node. */
-const chosen = (names: readonly string[]): void => {
-  const hasMore =
-    names.includes('trust') ||
-    names[0] === 'cluster' ||
-    CONFIGURING.has(names[0] ?? '') ||
-    host.args.some((word) => word.startsWith('--console'));
-  changes.areAllowed = CHANGING.test(names.at(-1) ?? '') && !hasMore;
-};
-
-run(process.argv.slice(2), chosen).then(
+run(process.argv.slice(2), chooseRuntime).then(
   (code) => process.exit(code),
-  (error: unknown) => {
-    if (isOurs(error) && host.env['INCUS_QUICK'] !== 'only') host.handOver();
-    process.exit(report(error));
-  },
+  (error: unknown) => process.exit(report(error)),
 );

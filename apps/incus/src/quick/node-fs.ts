@@ -1,6 +1,5 @@
 import { QuickBuffer, textOf } from './bytes.js';
 import { host, needNode } from './host.js';
-import { keepOutput } from './output.js';
 
 /** `node:fs` as far as commands need it that print what a server has. */
 export const constants = { F_OK: 0, X_OK: 1, W_OK: 2, R_OK: 4, O_RDONLY: 0, O_NOCTTY: 0o400, O_NOFOLLOW: 0o400000 };
@@ -28,9 +27,9 @@ export const openSync = (path: string, flags: unknown): number =>
 export const closeSync = (fd: number): void => host.close(fd);
 
 export function writeSync(fd: number, bytes: Uint8Array, offset = 0): number {
-  keepOutput(fd, bytes.subarray(offset));
+  host.write(fd, bytes.buffer as ArrayBuffer, bytes.byteOffset + offset, bytes.length - offset);
   return bytes.length - offset;
 }
 
-/** What standard input says is for Node to read; mostly it says nothing. */
+/** Commands that read standard input run here only if it is empty. */
 export const readSync = (fd: number): number => (fd === 0 && host.inputEnded() ? 0 : needNode('standard input'));

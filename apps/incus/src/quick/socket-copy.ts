@@ -1,3 +1,4 @@
+import { exitOnWriteError } from '../output/stdio.js';
 import { QuickBuffer } from './bytes.js';
 import { host } from './host.js';
 import { readable } from './loop.js';
@@ -15,20 +16,33 @@ export function copyTo(socket: WebSocketConnection, { fd }: Stream): void {
   void (async () => {
     for (;;) {
       await readable(fd);
-      const chunk = new QuickBuffer(host.receive(fd));
-      if (chunk.length === 0) break;
-      await socket.write(BINARY, chunk);
+      const chunk = read(fd);
+      if (chunk?.length === 0) break;
+      if (chunk !== undefined) await socket.write(BINARY, chunk);
     }
     socket.send('', false);
   })();
+}
+
+/** Undefined if another reader was faster. An unreadable input, such as a directory, ends as an empty one does, as in Node. */
+function read(fd: number): QuickBuffer | undefined {
+  try {
+    return new QuickBuffer(host.receive(fd));
+  } catch (error) {
+    return ['EAGAIN', 'EINTR'].includes((error as NodeJS.ErrnoException).code ?? '') ? undefined : new QuickBuffer(0);
+  }
 }
 
 /** Writes binary messages until the barrier, a close, or the end of the connection. */
 export function copyFrom(socket: WebSocketConnection, { fd }: Stream): Promise<void> {
   return new Promise((resolve) => {
     socket.on('message', (data: QuickBuffer, isBinary: boolean) => {
-      if (isBinary) host.write(fd, data.buffer as ArrayBuffer, data.byteOffset, data.length);
-      else resolve();
+      if (!isBinary) return resolve();
+      try {
+        host.write(fd, data.buffer as ArrayBuffer, data.byteOffset, data.length);
+      } catch (error) {
+        exitOnWriteError(fd, error);
+      }
     });
     socket.on('close', () => resolve());
   });

@@ -1,13 +1,11 @@
 import type { IncomingMessage } from 'node:http';
+import { isLostConnection } from '@incus/client/lost-connection.js';
 import type { Transport, TransportRequest, Upgraded } from '@incus/client/transport.js';
 import { connectFailure } from '@incus/client/unix-failure.js';
 import { QuickBuffer } from './bytes.js';
 import { Connection } from './connection.js';
 import { host, needNode } from './host.js';
 import type { Deadline } from './loop.js';
-
-/** Whether the command may change something here, where Node cannot take over afterwards. */
-export const changes = { areAllowed: false };
 
 /** HTTP on the daemon's unix socket, in place of the client library's transport. */
 export class UnixTransport implements Transport {
@@ -18,13 +16,35 @@ export class UnixTransport implements Transport {
   constructor(readonly socketPath: string) {}
 
   async request(request: TransportRequest): Promise<IncomingMessage> {
-    if (request.method !== 'GET') {
-      if (!changes.areAllowed) needNode('this change');
-      host.commit();
+    const kept = this.idle.pop();
+    const connection = kept ?? this.connect();
+    let head: Head;
+    try {
+      head = await exchange(connection, request);
+    } catch (error) {
+      connection.close();
+      if (kept === undefined || !isLostConnection(error)) throw connectFailure(error, this.socketPath);
+      // The server closed a connection that was idle. Node sends the request again, too.
+      this.close();
+      return this.request(request);
     }
-    const connection = this.idle.pop() ?? connected(this.socketPath);
-    const head = await exchange(connection, request);
-    const hasNone = request.method === 'HEAD' || head.statusCode === 204 || head.statusCode === 304;
+    return this.named(this.finish(connection, request, head));
+  }
+
+  async upgrade(request: TransportRequest): Promise<Upgraded | IncomingMessage> {
+    const connection = this.connect();
+    const head = await this.named(exchange(connection, request));
+    if (head.statusCode === 101) return { socket: connection, head: new QuickBuffer(0), headers: head.headers } as unknown as Upgraded;
+    return this.named(this.finish(connection, request, head));
+  }
+
+  close(): void {
+    for (const connection of this.idle.splice(0)) connection.close();
+  }
+
+  /** Reads the body of a reply, and keeps the connection for the next request. */
+  private async finish(connection: Connection, { method }: TransportRequest, head: Head): Promise<IncomingMessage> {
+    const hasNone = method === 'HEAD' || head.statusCode === 204 || head.statusCode === 304;
     const body = hasNone ? new QuickBuffer(0) : await bodyOf(connection, head.headers);
     if (connection.isEnded || head.headers['connection'] === 'close') connection.close();
     else this.idle.push(connection);
@@ -34,26 +54,19 @@ export class UnixTransport implements Transport {
     return { ...head, [Symbol.asyncIterator]: chunks } as unknown as IncomingMessage;
   }
 
-  async upgrade(request: TransportRequest): Promise<Upgraded> {
-    const connection = connected(this.socketPath);
-    const { statusCode, headers } = await exchange(connection, request);
-    if (statusCode !== 101) throw new Error(`The server refused a websocket: ${statusCode}`);
-    return { socket: connection, head: new QuickBuffer(0), headers } as unknown as Upgraded;
+  private connect(): Connection {
+    try {
+      return new Connection(host.connect(this.socketPath));
+    } catch (error) {
+      throw connectFailure(error, this.socketPath);
+    }
   }
 
-  close(): void {
-    for (const connection of this.idle.splice(0)) connection.close();
-  }
-}
-
-function connected(path: string): Connection {
-  try {
-    return new Connection(host.connect(path));
-  } catch (error) {
-    const failure = connectFailure(error, path);
-    // Node words the rare errors; once a change is sent, it cannot take over.
-    if (failure === error) host.handOver();
-    throw failure;
+  /** Names the daemon in the errors of a connection. */
+  private named<T>(work: Promise<T>): Promise<T> {
+    return work.catch((error: unknown) => {
+      throw connectFailure(error, this.socketPath);
+    });
   }
 }
 
@@ -72,12 +85,19 @@ async function exchange(connection: Connection, { method, path, headers, body, s
   await connection.send(QuickBuffer.concat([QuickBuffer.from(lines.join('\r\n')), content]));
   const [status = '', ...replied] = (await connection.until('\r\n\r\n')).split('\r\n');
   const [, code, statusMessage = ''] = /^HTTP\/1\.[01] (\d{3}) ?(.*)$/.exec(status) ?? [];
-  if (code === undefined) throw new Error(`Not an answer of HTTP: ${status}`);
-  const split = (line: string, colon = line.indexOf(':')): [string, string] => [
-    line.slice(0, colon).toLowerCase(),
-    line.slice(colon + 1).trim(),
-  ];
-  return { statusCode: Number(code), statusMessage, headers: Object.fromEntries(replied.map((line) => split(line))) };
+  if (code === undefined) throw Object.assign(new Error(`Invalid status line: ${status}`), { code: 'HPE_INVALID_CONSTANT' });
+  return { statusCode: Number(code), statusMessage, headers: headersOf(replied) };
+}
+
+/** Repeated headers are joined by commas, as in Node. */
+function headersOf(lines: readonly string[]): Head['headers'] {
+  const headers = new Map<string, string>();
+  for (const line of lines) {
+    const colon = line.indexOf(':');
+    const [name, value] = [line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim()];
+    headers.set(name, headers.has(name) ? `${headers.get(name)}, ${value}` : value);
+  }
+  return Object.fromEntries(headers);
 }
 
 async function bodyOf(connection: Connection, headers: Head['headers']): Promise<QuickBuffer> {

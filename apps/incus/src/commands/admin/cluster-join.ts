@@ -9,7 +9,7 @@ import { fetchServerCertificate } from '@incus/client/server-certificate.js';
 import { askText } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { printLine } from '../../output/stdio.js';
-import { USER_AGENT } from '../../version.js';
+import { CLIENT_OPTIONS } from '../../config/client-options.js';
 import { varPath } from './local-daemon.js';
 import { canonicalAddress } from './network-address.js';
 
@@ -46,9 +46,7 @@ export async function introduceServer(cluster: InitClusterPreseed): Promise<void
   const url = `https://${cluster.cluster_address}`;
   const connect = (authenticated: boolean): IncusClient => {
     const identity = authenticated ? { clientCertificate: certificate, clientKey: key } : {};
-    return new IncusClient(new TlsTransport(url, { serverCertificate: cluster.cluster_certificate, ...identity }), {
-      userAgent: USER_AGENT,
-    });
+    return new IncusClient(new TlsTransport(url, { serverCertificate: cluster.cluster_certificate, ...identity }), CLIENT_OPTIONS);
   };
   try {
     await trust(connect(false), cluster, certificate);

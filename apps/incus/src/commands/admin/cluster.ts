@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { command } from '../../cli/command.js';
 import { printLine } from '../../output/stdio.js';
+import { startFailure } from '../../output/system-error.js';
 import { daemonProgram } from './daemon-program.js';
 import { varPath } from './local-daemon.js';
 
@@ -18,7 +19,7 @@ export const cluster = command({
       return;
     }
     const { error, status } = spawnSync(program, ['admin', 'cluster', ...args], { stdio: 'inherit' });
-    if (error) throw error;
+    if (error) throw startFailure(program, error, 'Reinstall the package of the daemon');
     cli.exitCode = status ?? 1;
   },
 });

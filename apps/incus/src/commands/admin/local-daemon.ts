@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import type { Server } from '@incus/api/server.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
+import { CLIENT_OPTIONS } from '../../config/client-options.js';
 import { socketAddress } from '../../config/socket-address.js';
-import { USER_AGENT } from '../../version.js';
 
 /** The daemon of this machine, whatever remotes and projects the user has configured. */
-export const localDaemon = (): IncusClient => new IncusClient(new UnixTransport(socketAddress('').path), { userAgent: USER_AGENT });
+export const localDaemon = (): IncusClient => new IncusClient(new UnixTransport(socketAddress('').path), CLIENT_OPTIONS);
 
 /** A path below the daemon's own directory. */
 export const varPath = (...parts: string[]): string => join(process.env['INCUS_DIR'] || '/var/lib/incus', ...parts);

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { ApiError } from '@incus/client/api-error.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import { daemonAt } from '@incus/client/unix-failure.js';
 import { command } from '../../cli/command.js';
 import { intFlag } from '../../cli/flags.js';
 import { printErrorLine } from '../../output/stdio.js';
@@ -10,6 +12,9 @@ import { localDaemon } from './local-daemon.js';
 const PAUSE_MS = 100;
 /** On a slow machine a question takes longer than that, and the daemon needs the processor to start: then the pause is as long. */
 const PAUSE_MS_MAX = 1_000;
+
+/** A busy daemon gets this long for its first answer, even if the timeout is shorter. */
+const FIRST_ANSWER_MS = 3_000;
 
 /** An ordinary start is over by then. */
 const TELL_AFTER_MS = 5_000;
@@ -22,29 +27,35 @@ export const waitready = command({
 Returns when the daemon serves its API and has completed its startup, including
 the start of instances.`,
   flags: { timeout: intFlag('Number of seconds to wait before giving up', { short: 't' }) },
-  async run({ flags }) {
-    const limit = flags.timeout > 0 ? Date.now() + flags.timeout * 1000 : Infinity;
-    const client = localDaemon();
-    const tellFromMs = Date.now() + TELL_AFTER_MS;
-    let told = '';
-    for (;;) {
-      const askedMs = Date.now();
-      try {
-        const left = Math.max(1, limit - Date.now());
-        const signal = Number.isFinite(left) ? AbortSignal.timeout(left) : undefined;
-        await client.raw('GET', '/internal/ready', signal === undefined ? {} : { signal });
-        return;
-      } catch (error) {
-        if (Date.now() + PAUSE_MS >= limit) {
-          throw new Error(`Daemon still not running after ${flags.timeout}s timeout (${messageOf(error)})`, { cause: error });
-        }
-        // Only a daemon that is starting answers with an error. No answer at all is normal here, and not reported.
-        if (error instanceof ApiError && error.message !== told && Date.now() > tellFromMs) {
-          told = error.message;
-          printErrorLine(told);
-        }
-      }
-      await sleep(Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS, Date.now() - askedMs)));
-    }
-  },
+  run: ({ flags }) => waitUntilReady(localDaemon(), flags.timeout),
 });
+
+/** @param timeoutSeconds 0 waits for ever. */
+export async function waitUntilReady(client: IncusClient, timeoutSeconds: number): Promise<void> {
+  const limit = timeoutSeconds > 0 ? Date.now() + timeoutSeconds * 1000 : Infinity;
+  const tellFromMs = Date.now() + TELL_AFTER_MS;
+  let answer: string | undefined;
+  let told = '';
+  for (;;) {
+    const askedMs = Date.now();
+    const left = Math.max(answer === undefined ? FIRST_ANSWER_MS : 1, limit - askedMs);
+    const signal = Number.isFinite(left) ? AbortSignal.timeout(left) : undefined;
+    try {
+      await client.raw('GET', '/internal/ready', signal === undefined ? {} : { signal });
+      return;
+    } catch (error) {
+      // Only a daemon that is starting answers with an error. No answer at all is normal here, and not reported.
+      if (error instanceof ApiError) answer = error.message;
+      if (Date.now() + PAUSE_MS >= limit) {
+        const silence = `No answer from ${daemonAt(client.transport.socketPath)}`;
+        const reason = signal?.aborted ? (answer ?? silence) : messageOf(error);
+        throw new Error(`Daemon still not running after ${timeoutSeconds}s timeout (${reason})`, { cause: error });
+      }
+      if (answer !== undefined && answer !== told && Date.now() > tellFromMs) {
+        told = answer;
+        printErrorLine(told);
+      }
+    }
+    await sleep(Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS, Date.now() - askedMs), Math.max(0, limit - Date.now())));
+  }
+}

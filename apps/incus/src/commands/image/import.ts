@@ -12,6 +12,7 @@ import { boolFlag, listFlag } from '../../cli/flags.js';
 import { waitFor } from '../../cli/wait.js';
 import { splitOnce } from '../../input/key-values.js';
 import { Progress } from '../../output/progress.js';
+import { startFailure } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
 import { deleteReplacedImages, moveAliases } from './alias-reuse.js';
 
@@ -145,7 +146,7 @@ function packDirectory(path: string): { readonly dir: string; readonly file: str
   const { status, stderr, error } = spawnSync('tar', args, { encoding: 'utf8' });
   if (error === undefined && status === 0) return { dir, file };
   rmSync(dir, { recursive: true, force: true });
-  const outcome = error === undefined ? `exit status ${String(status)}` : error.message;
-  const output = (stderr ?? '').trim();
-  throw new Error(`Failed to run: tar ${args.join(' ')}: ${outcome}${output === '' ? '' : ` (${output})`}`);
+  if (error !== undefined) throw startFailure('tar', error, 'Install the package tar');
+  const output = stderr.trim();
+  throw new Error(`Failed to run: tar ${args.join(' ')}: exit status ${String(status)}${output === '' ? '' : ` (${output})`}`);
 }

@@ -11,6 +11,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { findProgram } from '../../input/find-program.js';
 import { printLine } from '../../output/stdio.js';
+import { startFailure } from '../../output/system-error.js';
 
 /** Where the installer of virt-viewer puts it on Windows; it does not add the folder to PATH. */
 function findViewer(): string | undefined {
@@ -93,7 +94,7 @@ async function view(uri: string, display: DisplaySocket): Promise<void> {
     remoteViewer === undefined ? spawn(spicy!, [`--uri=${uri}`], { stdio: 'inherit' }) : spawn(remoteViewer, [uri], { stdio: 'inherit' });
   void display.finished.then(() => viewer.kill());
   await new Promise<void>((resolve, reject) => {
-    viewer.once('error', (error) => reject(new Error(`Failed starting command: ${error.message}`)));
+    viewer.once('error', (error) => reject(startFailure(viewer.spawnfile, error, 'Reinstall the package virt-viewer')));
     viewer.once('exit', () => resolve());
   });
 }

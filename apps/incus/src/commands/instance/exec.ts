@@ -8,6 +8,7 @@ import { splitOnce } from '../../input/key-values.js';
 import { makeRaw } from '../../input/raw-terminal.js';
 import { exitOnClosedOutput } from '../../output/stdio.js';
 import { terminalSize } from '../../output/terminal.js';
+import { wantsTerminal } from './exec-mode.js';
 import { forwardSignals } from './exec-signals.js';
 
 const FLAGS = {
@@ -47,7 +48,7 @@ incus exec c1 -- ls -lh /
     }
     const [target, ...words] = args;
     const { client, name } = await cli.resource(target!);
-    const interactive = isInteractive(flags);
+    const interactive = wantsTerminal(flags, isatty);
     const restore = interactive && isatty(0) ? makeRaw() : undefined;
     try {
       const size = terminalSize(1);
@@ -79,18 +80,6 @@ incus exec c1 -- ls -lh /
     }
   },
 });
-
-function isInteractive(flags: {
-  mode: string;
-  'force-interactive': boolean;
-  'force-noninteractive': boolean;
-  'disable-stdin': boolean;
-}): boolean {
-  if (flags['disable-stdin']) return false;
-  if (flags.mode === 'interactive' || flags['force-interactive']) return true;
-  if (flags.mode === 'non-interactive' || flags['force-noninteractive']) return false;
-  return isatty(0) && isatty(1);
-}
 
 /** The kind of terminal goes along; everything else only when asked for. */
 function environmentOf(entries: readonly string[]): Record<string, string> {

@@ -1,6 +1,7 @@
+import { type IpNetwork, isSameAddress, networkAddress, parseCidr, parseIp } from '@incus/api/address.js';
 import type { Instance } from '@incus/api/instance.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
-import { inSubnet, parseSubnet } from '../../output/ip-subnet.js';
+import { compileRegex, type LinearRegex } from '@incus/api/linear-regex.js';
 
 /** Fields the server filters by itself. */
 const SERVER_FIELDS: ReadonlySet<string> = new Set(
@@ -34,15 +35,12 @@ export const serverFilter = (filters: readonly string[]): string =>
     .map((filter) => filter.replace('=', ' eq '))
     .join(' and ');
 
-/** Compiles with anchors unless the text has its own; undefined when it is no regular expression. */
-export function pattern(text: string): RegExp | undefined {
-  const anchored = /[\^$]/.test(text) ? text : `^${text}$`;
-  const ignoreCase = /^\^?\(\?i\)/.test(anchored);
-  try {
-    return new RegExp(anchored.replace('(?i)', ''), ignoreCase ? 'i' : '');
-  } catch {
-    return undefined;
-  }
+const patterns = new Map<string, LinearRegex | undefined>();
+
+/** Compiles with Go's syntax, and with anchors unless the text has its own. Undefined if Go would refuse the expression. */
+export function pattern(text: string): LinearRegex | undefined {
+  if (!patterns.has(text)) patterns.set(text, compileRegex(/[\^$]/.test(text) ? text : `^${text}$`, { ignoreCase: false }));
+  return patterns.get(text);
 }
 
 /** `u.blah` for `user.blah`: each part may be shortened. */
@@ -56,10 +54,15 @@ const sameText = (a: string | undefined, b: string): boolean => (a ?? '').toLowe
 
 type Shorthand = (instance: Instance, state: InstanceState | null, value: string) => boolean;
 
+function inSubnet(text: string, subnet: IpNetwork): boolean {
+  const address = parseIp(text);
+  return address !== undefined && isSameAddress(networkAddress({ ...subnet, address }), networkAddress(subnet));
+}
+
 const byAddress =
   (family: 'inet' | 'inet6'): Shorthand =>
   (_instance, state, value) => {
-    const subnet = parseSubnet(value);
+    const subnet = parseCidr(value);
     const addresses = Object.values(state?.network ?? {}).flatMap((network) => network.addresses ?? []);
     return addresses.some(
       (address) => address.family === family && (address.address === value || (subnet !== undefined && inSubnet(address.address, subnet))),
@@ -101,7 +104,7 @@ export function matches(filters: readonly string[], instance: Instance, state: I
     if (initial) return true;
     const key = filter.slice(0, at);
     const value = filter.slice(at + 1);
-    const shorthand = SHORTHANDS[key.toLowerCase()];
+    const shorthand = Object.hasOwn(SHORTHANDS, key.toLowerCase()) ? SHORTHANDS[key.toLowerCase()] : undefined;
     if (shorthand !== undefined && value.split(',').some((one) => shorthand(instance, state, one))) return true;
     return matchesConfig(instance, key, value);
   });

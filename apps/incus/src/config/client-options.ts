@@ -1,0 +1,6 @@
+import type { ClientOptions } from '@incus/client/incus-client.js';
+import { printWarning } from '../output/stdio.js';
+import { USER_AGENT } from '../version.js';
+
+/** Options for every connection that the command line makes. */
+export const CLIENT_OPTIONS: ClientOptions = { userAgent: USER_AGENT, onWarning: printWarning };

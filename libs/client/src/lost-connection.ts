@@ -1,0 +1,15 @@
+const LOST: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE', 'ETIMEDOUT']);
+
+/** Whether the error says that an established connection broke. */
+export const isLostConnection = (error: unknown): boolean => LOST.has((error as NodeJS.ErrnoException).code);
+
+export const lostConnectionText = (server: string): string =>
+  `Lost the connection to ${server}. The request may have succeeded; check that the daemon is running`;
+
+/** Puts the server's name into the errors of a reply body or an upgraded connection, where Node says only "aborted" or "ECONNRESET". */
+export function nameServerInErrors(stream: NodeJS.EventEmitter, server: string): void {
+  // The first listener: every reader of the stream gets the same error object afterwards.
+  stream.prependListener('error', (error: Error) => {
+    if (isLostConnection(error)) error.message = lostConnectionText(server);
+  });
+}
