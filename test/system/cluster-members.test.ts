@@ -75,6 +75,29 @@ describe('a member that is evacuated', () => {
     cluster.ok(1, 'delete', '--force', 'c1');
   }, 60_000);
 
+  test('gets its instances back after renames and the restore of a snapshot, and names those that it cannot', () => {
+    cluster.ok(1, 'cluster', 'group', 'create', 'fast');
+    for (const member of ['m2', 'm3']) cluster.ok(1, 'cluster', 'group', 'add', member, 'fast');
+    cluster.ok(1, 'launch', 'tiny', 'c1', '--quiet', '--target', '@fast');
+    cluster.ok(1, 'snapshot', 'create', 'c1', 'at-home');
+    cluster.ok(1, 'cluster', 'group', 'rename', 'fast', 'faster');
+    // Left by a rename in an older version.
+    cluster.ok(1, 'init', 'tiny', 'c2', '--quiet', '--target', 'm1', '-c', 'volatile.evacuate.origin=former');
+    cluster.ok(1, 'cluster', 'evacuate', 'm2', '--force', '--quiet');
+    expect(cluster.table(1, 'nsL')).toEqual(['c1,RUNNING,m3', 'c2,STOPPED,m1']);
+    cluster.ok(1, 'cluster', 'rename', 'm2', 'rack2');
+    cluster.ok(1, 'snapshot', 'restore', 'c1', 'at-home');
+    expect(cluster.ok(1, 'config', 'get', 'c1', 'volatile.cluster.group').trim()).toBe('faster');
+    const restored = cluster.member(1).incus(['cluster', 'restore', 'rack2', '--force', '--quiet'], { client: 'ours' });
+    expect(restored).toMatchObject({ status: 0, stderr: expect.stringMatching(/^Instance "c2" .* was not moved back: .*"former"/m) });
+    expect(cluster.table(1, 'nsL')).toEqual(['c1,RUNNING,rack2', 'c2,STOPPED,m1']);
+    cluster.ok(1, 'config', 'set', 'c2', 'volatile.evacuate.origin=rack2');
+    cluster.ok(1, 'cluster', 'restore', 'rack2', '--force', '--quiet');
+    expect(cluster.table(1, 'nsL')).toEqual(['c1,RUNNING,rack2', 'c2,STOPPED,rack2']);
+    cluster.ok(1, 'delete', '--force', 'c1', 'c2');
+    cluster.ok(1, 'cluster', 'rename', 'rack2', 'm2');
+  }, 60_000);
+
   test('stays empty over a restart', async () => {
     cluster.ok(1, 'launch', 'tiny', 'c1', '--quiet', '--target', 'm3', '-c', 'cluster.evacuate=stop');
     cluster.ok(1, 'cluster', 'evacuate', 'm3', '--force', '--quiet');

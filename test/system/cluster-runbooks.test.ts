@@ -1,14 +1,19 @@
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import type { Server } from '@incus/api/server.js';
+import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { freeClusterPort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 import { votersSeenBy } from '../fixtures/voters.js';
 
 jest.setTimeout(600_000);
+
+/** The stock client has no `auth` and prints no notices. */
+const OURS = { client: 'ours' } as const;
 
 /**
  * docs/cluster-recovery.md, step by step, with a running instance and a volume on every member. On fake drivers: the same with
@@ -27,12 +32,14 @@ describe('what an operator does when', () => {
     members.push(daemon);
     return daemon;
   };
-  const join_ = async (daemon: TestDaemon, by: TestDaemon, name: string): Promise<void> => {
+  const join_ = async (daemon: TestDaemon, by: TestDaemon, name: string): Promise<string> => {
     const token = by.ok(['cluster', 'add', name]).trim().split('\n').at(-1) ?? '';
     const address = `127.0.0.1:${await freeClusterPort()}`;
-    daemon.ok(['admin', 'init', '--preseed'], {
+    const { status, stderr } = daemon.incus(['admin', 'init', '--preseed'], {
+      ...OURS,
       input: `cluster:\n  enabled: true\n  server_address: ${address}\n  cluster_token: ${token}\n`,
     });
+    return done({ status: status ?? 128, out: stderr });
   };
   const cluster = async (size: number): Promise<TestDaemon[]> => {
     const daemons = await Promise.all(Array.from({ length: size }, (_, at) => start(`m${at + 1}`)));
@@ -58,15 +65,16 @@ describe('what an operator does when', () => {
   const volumes = (by: TestDaemon): string[] =>
     by.ok(['storage', 'volume', 'list', 'pool', 'type=custom', '-f', 'csv', '-c', 'nL']).trim().split('\n').sort();
   /** A removed member becomes a server of its own, and joins again with everything that is on it. */
-  const comeBack = async (daemon: TestDaemon, by: TestDaemon, name: string, { hasHeard = true } = {}): Promise<void> => {
+  const comeBack = async (daemon: TestDaemon, by: TestDaemon, name: string, { hasHeard = true } = {}): Promise<string> => {
     await daemon.stop();
-    if (hasHeard) expect(done(tool(daemon, ['leave', '-q']))).toMatch(/was (removed from the cluster|dropped)/);
-    else expect(done(tool(daemon, ['leave', '-q', '--force']))).toContain('have not removed this server');
+    const left = done(tool(daemon, ['leave', '-q', ...(hasHeard ? [] : ['--force'])]));
+    expect(left).toMatch(hasHeard ? /was (removed from the cluster|dropped)/ : /have not removed this server/);
     await daemon.launch();
     const mine = instances(daemon, 'nsp');
     expect(mine).toEqual([expect.stringMatching(new RegExp(`^on-${name},RUNNING,\\d+$`))]);
-    await join_(daemon, by, name);
+    const notices = await join_(daemon, by, name);
     expect(instances(by)).toContain(`${mine.join()},${name}`);
+    return `${left}${notices}`;
   };
   /** None of them is ready before a majority is there. */
   const together = async (daemons: readonly TestDaemon[]): Promise<void> => {
@@ -87,6 +95,7 @@ describe('what an operator does when', () => {
     if (result.status !== 0) throw new Error(result.out);
     return result.out;
   };
+  const commandsIn = (notices: string): string[] => Array.from(notices.matchAll(/^ {2}incus (.*)$/gm), ([, command]) => command ?? '');
   const names = (daemon: TestDaemon): string[] =>
     daemon
       .ok(['cluster', 'list', '-f', 'csv'])
@@ -97,10 +106,29 @@ describe('what an operator does when', () => {
   test('one of three is lost', async () => {
     const [one, two, three] = (await cluster(3)) as [TestDaemon, TestDaemon, TestDaemon];
     const everything = instances(one);
+    for (const name of ['fast', 'gone', 'tenants']) three.ok(['cluster', 'group', 'create', name]);
+    three.ok(['project', 'create', 'tenant', '-c', 'restricted=true', '-c', 'restricted.cluster.groups=tenants']);
+    const kept = { description: "Bob's rack", failure_domain: 'b', config: { 'scheduler.instance': 'manual' } };
+    const patch = { ...kept, groups: ['fast', 'gone', 'tenants'] };
+    three.ok(['query', '-X', 'PATCH', '-d', JSON.stringify(patch), '/1.0/cluster/members/m3']);
+    three.ok(['auth', 'group', 'create', 'guests'], OURS);
+    for (const object of ['instance/on-m3', 'instance/on-m2', 'storage_volume/pool/data-m3'])
+      three.ok(['auth', 'role', 'add', 'guests', 'viewer', object], OURS);
+    const roles = one.ok(['auth', 'role', 'list', '-f', 'csv'], OURS);
     await three.crash();
     one.ok(['profile', 'create', 'without-three']);
     expect(one.incus(['cluster', 'remove', 'm3'], { input: 'yes\n' }).stderr).toContain('--force');
-    one.ok(['cluster', 'remove', 'm3', '--force', '--yes']);
+    const removed = commandsIn(one.incus(['cluster', 'remove', 'm3', '--force', '--yes'], OURS).stderr);
+    const grants = ['instance/on-m3', 'storage_volume/pool/data-m3'].map(
+      (object) => `auth role add guests viewer ${object} --project default`,
+    );
+    expect(removed).toEqual([
+      `cluster set m3 --property 'description=Bob'\\''s rack' failure_domain=b`,
+      'cluster set m3 scheduler.instance=manual',
+      'cluster group assign m3 fast,gone,tenants',
+      ...grants,
+    ]);
+    one.ok(['cluster', 'group', 'delete', 'gone']);
     expect(names(two)).toEqual(['m1', 'm2']);
     // It missed that, and comes back.
     three.spawn();
@@ -108,7 +136,14 @@ describe('what an operator does when', () => {
     await until(() => told.test(three.incus(['profile', 'list']).stderr), 30_000, 'it to hear of its removal');
     expect(three.incus(['admin', 'waitready', '--timeout=20']).stderr).toMatch(told);
     await until(() => three.log.includes('was removed from the cluster at'), 10_000, 'its log to tell');
-    await comeBack(three, one, 'm3');
+    const notices = await comeBack(three, one, 'm3');
+    // The member's copy of the database gives no rights.
+    expect(JSON.parse(one.ok(['query', '/1.0/cluster/members/m3']))).toMatchObject({ ...kept, groups: ['fast'] });
+    expect(one.ok(['auth', 'role', 'list', '-f', 'csv'], OURS)).not.toContain('m3');
+    expect(notices).toContain('cluster group "gone", which no longer exists');
+    expect(commandsIn(notices)).toEqual([...grants, 'cluster group add m3 tenants', ...grants]);
+    for (const command of commandsIn(notices)) one.ok(command.split(' '), OURS);
+    expect(one.ok(['auth', 'role', 'list', '-f', 'csv'], OURS)).toBe(roles);
     expect(names(three)).toEqual(['m1', 'm2', 'm3']);
     expect([instances(two), volumes(two)]).toEqual([everything, ['data-m1,m1', 'data-m2,m2', 'data-m3,m3']]);
     expect(two.ok(['snapshot', 'list', 'on-m3', '-f', 'csv'])).toContain('before');
@@ -198,10 +233,16 @@ describe('what an operator does when', () => {
       await fresh.stop();
       // The machine is the same one, so it keeps who it is.
       for (const name of ['server.crt', 'server.key']) copyFileSync(join(one.dir, name), join(fresh.dir, name));
-      expect(done(tool(fresh, ['restore-database', file, '--dry-run']))).toContain('m1');
+      expect(done(tool(fresh, ['restore-database', file, '--dry-run']))).toMatch(/m1.*keeps its certificate/s);
+      // Older versions exported no certificate.
+      const older = join(folder, 'older.db');
+      exportDatabase(join(one.dir, 'database/global/db.bin'), older);
+      expect(done(tool(fresh, ['restore-database', older, '--dry-run']))).toContain('Warning: the cluster gets a new certificate');
       expect(tool(fresh, ['restore-database', file]).out).toContain('--yes');
       done(tool(fresh, ['restore-database', file, '--yes']));
       await fresh.launch();
+      const { environment } = JSON.parse(fresh.ok(['query', '/1.0'])) as Server;
+      expect(environment.certificate).toBe(readFileSync(join(one.dir, 'cluster.crt'), 'utf8'));
       const profiles = fresh.ok(['profile', 'list', '-f', 'csv']);
       expect(profiles).toContain('kept');
       expect(profiles).not.toContain('after-the-export');

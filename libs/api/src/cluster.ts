@@ -67,6 +67,11 @@ export interface ClusterMemberStatePost {
   mode: string;
 }
 
+/** In the metadata of a member's removal, join or restore: lines for the operator about what the request left undone. */
+export interface ClusterNotices {
+  x_notices?: string[];
+}
+
 export interface ClusterGroupsPost extends ClusterGroupPut {
   name: string;
 }

@@ -8,6 +8,7 @@ import { leaveCluster } from './leave-cluster.js';
 import { isLogLost, refuseWhereOthersVote, replaceLostLog } from './lost-log.js';
 import { recoverFromQuorumLoss } from './quorum-loss.js';
 import { restoreDatabase } from './restore-database.js';
+import { exportShownCertificate } from './shown-certificate.js';
 import { exportDatabase, recordedIndexIn } from '@incus/db/export/replica-file.js';
 
 export const CLUSTER_USAGE = `Inspects and repairs the cluster database on this machine.
@@ -91,7 +92,7 @@ export async function runClusterCommand(args: readonly string[], paths: ClusterL
       case 'restore-database':
         return await restoreDatabase(paths, rest[0], { as: values.as, isDryRun, isSure: values.yes === true, isForced }, terminal);
       case 'export-database':
-        return exportTo(paths, rest[0], print);
+        return await exportTo(paths, rest[0], print);
       default:
         throw invalid(`Unknown command "${command}"\n\n${CLUSTER_USAGE}`);
     }
@@ -185,9 +186,10 @@ async function printMembership({ raft }: ClusterLogPaths, print: Print): Promise
   return 0;
 }
 
-function exportTo({ database }: ClusterLogPaths, file: string | undefined, print: Print): number {
+async function exportTo(paths: ClusterLogPaths, file: string | undefined, print: Print): Promise<number> {
   if (file === undefined) throw invalid('Missing argument: name of the file to write');
-  exportDatabase(database, file);
+  exportDatabase(paths.database, file);
+  await exportShownCertificate(paths, file);
   return say(print, `Written to ${file}`);
 }
 

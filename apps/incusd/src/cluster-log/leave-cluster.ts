@@ -5,12 +5,17 @@ import { identityIn } from '@incus/cluster/runtime/log/inspect.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
+import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
+import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { beginLog } from '../cluster/member-log.js';
 import { keptDatabase } from '../cluster/kept-content.js';
+import { leaveNotices } from '../cluster/settings-notices.js';
+import { loadCertificate } from '../member/certificate.js';
 import { ask, type MemberPaths, refuseRunning, type Terminal } from './recovery-commands.js';
 
 const WARNING = `This server leaves its cluster. It keeps its instances, volumes, storage pools and networks; running instances keep running.
-The rest of the cluster database is removed from this server: trusted clients, cluster configuration and the other members.`;
+The rest of the cluster database is removed from this server: trusted clients, cluster configuration and the other members.
+If it joins this cluster again, it gets its member settings back.`;
 
 export interface LeaveOptions {
   readonly isQuiet: boolean;
@@ -57,8 +62,20 @@ export async function leaveCluster(paths: MemberPaths, options: LeaveOptions, te
     if (existsSync(`${paths.database}${suffix}`)) renameSync(`${paths.database}${suffix}`, `${kept}${suffix}`);
   if (existsSync(paths.database)) renameSync(paths.database, kept);
   for (const path of [paths.clusterCertificate, paths.clusterKey]) rmSync(path, { force: true });
+  for (const line of await whatIsLost(paths)) terminal.print(line);
   terminal.print(`Done. The old database was kept as ${kept}. Start the daemon now`);
   return 0;
+}
+
+async function whatIsLost(paths: MemberPaths): Promise<string[]> {
+  const identity = await loadCertificate({ certificate: paths.serverCertificate, key: paths.serverKey });
+  if (identity === undefined || !existsSync(keptDatabase(paths))) return [];
+  try {
+    const settings = readMemberIn(keptDatabase(paths), identity.fingerprint, Date.now(), settingsOfMember);
+    return settings === undefined ? [] : leaveNotices(settings);
+  } catch (error) {
+    return [`Could not read the settings and roles of this member: ${messageOf(error)}`];
+  }
 }
 
 /** The next start takes over what lies on this server. @returns Why it cannot. */

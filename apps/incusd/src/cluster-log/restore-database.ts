@@ -1,5 +1,4 @@
 import { mkdirSync } from 'node:fs';
-import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { memberId } from '@incus/cluster/raft/types.js';
@@ -9,10 +8,11 @@ import { type ExportedDatabase, type ExportedMember, readExported, restoreReplic
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import type { GivenUp } from '@incus/db/local/local-store.js';
 import { logAddressFor } from '../cluster/member-log.js';
-import { createCertificate, loadCertificate, saveCertificate, type ServerCertificate } from '../member/certificate.js';
+import { loadCertificate, type ServerCertificate } from '../member/certificate.js';
 import { lookFor, namesOf, type OtherMember, refusal, refuseSilence } from './other-members.js';
 import { givenUpOf } from './quorum-loss.js';
 import { type MemberPaths, refuseRunning, type Terminal } from './recovery-commands.js';
+import { certificateNotices, restoreClusterCertificate } from './shown-certificate.js';
 
 export interface RestoreOptions {
   /** Which of the exported members this machine is. Undefined: told by its certificate. */
@@ -43,6 +43,7 @@ export async function restoreDatabase(
       ? `This server becomes "${self.name}" (${self.address}), the only cluster member`
       : 'This server becomes a standalone server',
   );
+  for (const notice of await certificateNotices(paths, exported, identity, isClustered)) terminal.print(notice);
   const others = othersIn(exported, self);
   const found = await lookFor(paths, others);
   const running = found.filter((one) => one.sign === 'runs');
@@ -96,15 +97,13 @@ export async function continueFrom(
   await MemberDisk.create(join(dirname(paths.raft), folder), { cluster, member, membership: { voters: [member], learners: [] }, base });
   mkdirSync(dirname(paths.database), { recursive: true });
   const { fingerprint, certificate } = identity;
-  const shown = restoreReplica(
+  restoreReplica(
     file,
     paths.database,
     cluster,
     isClustered ? { nodeId: self.id, member, raftAddress, fingerprint, certificate } : undefined,
   );
-  const certificatePaths = { certificate: paths.clusterCertificate, key: paths.clusterKey };
-  if (isClustered && (shown !== undefined || (await loadCertificate(certificatePaths)) === undefined))
-    await saveCertificate(certificatePaths, shown ?? (await createCertificate(hostname())));
+  if (isClustered) await restoreClusterCertificate(paths, exported);
   const local = OfflineMember.open(paths.localDatabase, Date.now());
   try {
     local.begin({ folder, listen: raftAddress }, isClustered ? self.address : '', givenUp);

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { Undo } from '@incus/base/undo.js';
-import type { ClusterPut } from '@incus/api/cluster.js';
+import type { ClusterNotices, ClusterPut } from '@incus/api/cluster.js';
 import { decodeJoinToken } from '@incus/client/join-token.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
@@ -23,6 +23,7 @@ import { type StorageDrivers, StorageDriversOf } from '../storage/storage-driver
 import { LocalStoreOf, StoreOf } from '../store.port.js';
 import { contentOf } from './applicant-content.js';
 import type { Admission, Application } from '../member/joining-messages.js';
+import { applyFormerSettings, dropFormerSettings, readFormerSettings } from './former-settings.js';
 import { Introducers } from './introducers.js';
 import { lostPoolProblems, problemsHere, roomProblems } from './join-problems.js';
 import { logAddressFor, type MemberLogs, MemberLogsOf } from './member-log.js';
@@ -147,6 +148,7 @@ export class ClusterJoin {
 
   private async enter(undo: Undo, { caller, introducers, application, own, put, operation }: Attempt): Promise<void> {
     this.operations.refuseBeside(operation);
+    const formerSettings = await readFormerSettings(this.settings.paths);
     // Who answered late may have let in the one before: ids in the log are never used again.
     let member = '';
     undo.add('cancel the join request', () => introducers.hasJoined(member).then(() => undefined));
@@ -158,9 +160,11 @@ export class ClusterJoin {
     const content = await this.follow(undo, introducers, admission, { ...application, member });
     await this.content.enter(admission.nodeId, content, own, put.member_config ?? []);
     this.local.noteJoinCompletes();
+    let notices: string[] = [];
     try {
       await this.store.transaction(async (tx) => {
         completeJoin(tx, admission.nodeId);
+        notices = formerSettings === undefined ? [] : applyFormerSettings(tx, admission.nodeId, formerSettings);
         deleteJoinTokensOf(tx, application.name);
         tx.emit(lifecycleEvent(caller, { action: 'cluster-member-added', path: ['cluster', 'members', application.name] }));
       });
@@ -169,6 +173,11 @@ export class ClusterJoin {
     }
     undo.commit();
     this.local.clearJoinNote();
+    if (notices.length > 0) {
+      operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
+      this.log.warn({ notices }, 'some former settings of this member were not restored');
+    }
+    await dropFormerSettings(this.settings.paths);
     await rm(this.logs.folderOf(former), { recursive: true, force: true });
     await this.content.release(true);
   }

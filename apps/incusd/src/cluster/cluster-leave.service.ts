@@ -13,6 +13,7 @@ import { MemberIdentity, ServerCertificate, type ShownCertificate } from '../mem
 import { HttpsListener } from '../server/https-listener.js';
 import { PoolsReconciler } from '../storage/pools.reconciler.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
+import { dropFormerSettings } from './former-settings.js';
 import { beginLog, type MemberLogs, MemberLogsOf } from './member-log.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 
@@ -49,6 +50,7 @@ export class ClusterLeave {
     this.thisMember.leave();
     await this.store.exchangeLog(opened.identity.cluster, async () => opened.log, true);
     for (const path of [paths.clusterCertificate, paths.clusterKey]) await rm(path, { force: true });
+    await dropFormerSettings(paths);
     this.shown.replace(this.identity);
     this.https.renew();
     await this.networks.reconcile();

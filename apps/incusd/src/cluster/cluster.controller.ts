@@ -124,8 +124,8 @@ export class ClusterController {
 
   @Delete('members/:name')
   async remove(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
-    await this.removal.remove(caller, name, isTrue(query.get('force')));
-    return sync();
+    const notices = await this.removal.remove(caller, name, isTrue(query.get('force')));
+    return notices.length === 0 ? sync() : sync({ x_notices: notices });
   }
 }
 

@@ -1,9 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
+import type { ClusterNotices } from '@incus/api/cluster.js';
 import { quote } from '@incus/api/go-text.js';
 import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
 import { deleteNode, getNode, isNodeInUse, listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import type { Caller } from '../access/caller.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
@@ -12,6 +14,7 @@ import { changeLog } from './log-changes.js';
 import { MembersService } from './members.service.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { removalNotices } from './settings-notices.js';
 import { heirsOf } from './voter-choice.js';
 
 /** All changes of the log's membership together. */
@@ -35,8 +38,9 @@ export class MemberRemoval {
    * Out of the log first: from then on nobody listens to it. Its rows go in the same transaction that announces it; when
    * that fails, repeating the removal finishes it. Then the member itself becomes a server of its own, and empty; with
    * `force` it is not asked, and has to be emptied by hand.
+   * @returns Notices about what a forced removal took away.
    */
-  async remove(caller: Caller, name: string, force: boolean): Promise<void> {
+  async remove(caller: Caller, name: string, force: boolean): Promise<string[]> {
     this.members.requireClustered();
     const node = await this.store.read((view) => {
       const found = getNode(view, name);
@@ -50,12 +54,17 @@ export class MemberRemoval {
     if (!force) await this.requireThere(node);
     if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
     const leftAt = new Date().toISOString();
-    await this.store.transaction(async (tx) => {
+    const settings = await this.store.transaction(async (tx) => {
+      const before = settingsOfMember(tx, node);
       if (node.identity !== undefined) rememberFormerNode(tx, { ...node.identity, name, reason: 'removed', leftAt });
       deleteNode(tx, node.id);
       tx.emit(lifecycleEvent(caller, { action: 'cluster-member-removed', path: ['cluster', 'members', name] }));
+      return before;
     });
     if (!force) await this.dismiss(caller, node);
+    const notices = force ? removalNotices(settings) : [];
+    if (notices.length > 0) this.log.warn({ member: name, notices }, 'settings were removed together with a member');
+    return notices;
   }
 
   /** Nothing is begun that its own part of would be missing. */
@@ -73,11 +82,16 @@ export class MemberRemoval {
   }
 
   /** Nobody can see to its own end. */
-  private async askAnother(caller: Caller, node: NodeRecord, force: boolean): Promise<void> {
+  private async askAnother(caller: Caller, node: NodeRecord, force: boolean): Promise<string[]> {
     const [other] = this.peers.reachable();
     if (other === undefined) throw new Fault('unavailable', 'No other cluster member can be reached');
     const path = `/1.0/cluster/members/${encodeURIComponent(node.name)}${force ? '?force=1' : ''}`;
-    await this.peers.ask(other, { method: 'DELETE', path, timeoutMs: MEMBERSHIP_MS + LEAVE_MS }, caller);
+    const answer = await this.peers.ask<ClusterNotices | null>(
+      other,
+      { method: 'DELETE', path, timeoutMs: MEMBERSHIP_MS + LEAVE_MS },
+      caller,
+    );
+    return answer?.x_notices ?? [];
   }
 
   /** Whoever votes is replaced before it goes: the last voter cannot go at all. @param id In the log; may be out of it already. */

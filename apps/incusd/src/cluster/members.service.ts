@@ -4,6 +4,7 @@ import { architectureOf } from '@incus/api/architecture.js';
 import type { ClusterMember, ClusterMemberPut } from '@incus/api/cluster.js';
 import { instanceNameError, requireName } from '@incus/api/names.js';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
+import { renameOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
 import {
   findNode,
   getNode,
@@ -131,6 +132,7 @@ export class MembersService {
       const node = getNode(tx, name);
       if (findNode(tx, newName) !== undefined) throw new Fault('conflict', `A cluster member already exists with name "${newName}"`);
       renameNode(tx, node.id, newName);
+      renameOrigin(tx, name, newName);
       const context = { old_name: name };
       tx.emit(lifecycleEvent(caller, { action: 'cluster-member-renamed', path: ['cluster', 'members', newName], context }));
     });

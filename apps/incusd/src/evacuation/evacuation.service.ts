@@ -1,8 +1,15 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
-import type { ClusterMemberStatePost } from '@incus/api/cluster.js';
+import type { ClusterMemberStatePost, ClusterNotices } from '@incus/api/cluster.js';
+import { quote } from '@incus/api/go-text.js';
 import { instanceConfigKey } from '@incus/api/instance-config-keys.js';
-import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import {
+  clearOrigin,
+  instancesAwayFrom,
+  instancesOfUnknownOrigin,
+  noteOrigin,
+  ORIGIN_KEY,
+} from '@incus/db/repositories/evacuation-origins.repository.js';
 import {
   clearEvacuation,
   type EvacuationKind,
@@ -10,7 +17,7 @@ import {
   noteEvacuation,
 } from '@incus/db/repositories/nodes-evacuations.repository.js';
 import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/nodes.repository.js';
-import type { Store, Tx } from '@incus/db/store/store.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { type Evacuation, type EvacuationMode, type InstancePlan, planRestore } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
 import { MembersService } from '../cluster/members.service.js';
@@ -21,7 +28,7 @@ import { NetworksReconciler } from '../networks/networks.reconciler.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';
-import { MovableInstances, ORIGIN_KEY } from './movable-instances.js';
+import { MovableInstances } from './movable-instances.js';
 import { type InstanceResult, PlanRunner, type PlanWatcher } from './plan-runner.js';
 import { patiently } from './patience.js';
 
@@ -103,8 +110,8 @@ export class EvacuationService {
     const seen = new Set<number>();
     const watcher: PlanWatcher = {
       ...watching(operation, results),
-      leaving: (instance) => this.mark(instance.id, node.name, true),
-      stayed: (instance) => this.mark(instance.id, node.name, false),
+      leaving: (instance) => this.mark(instance.id, node.id, true),
+      stayed: (instance) => this.mark(instance.id, node.id, false),
     };
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const { plans } = await this.plan(node, mode, isResumed);
@@ -128,16 +135,18 @@ export class EvacuationService {
   private restore(caller: Caller | undefined, node: NodeRecord): Operation {
     return this.begin(caller, 'Restoring cluster member', async (operation, signal) => {
       await this.enter(node.id, 'restore', '');
-      await this.leave(node.id, 'evacuated', 'Failed to restore instances', async () => {
+      await this.leave(node.id, node.state === 'created' ? 'created' : 'evacuated', 'Failed to restore instances', async () => {
         await this.networks.resume();
         const [{ instances: here }, away] = await Promise.all([this.instances.of(node), this.instances.from(node)]);
         const watcher = {
           ...watching(operation, []),
-          arrived: (instance: { readonly id: number }) => this.mark(instance.id, node.name, false),
+          arrived: (instance: { readonly id: number }) => this.mark(instance.id, node.id, false),
         };
         return this.runner.run(caller, planRestore({ member: node.name, here, away }), watcher, signal);
       });
       await this.settle(node.id, 'created', (tx) => tx.emit(memberEvent(caller, 'cluster-member-restored', node.name)));
+      const notices = this.store.readNow((view) => strandedNotices(view, node.name));
+      if (notices.length > 0) operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
     });
   }
 
@@ -181,7 +190,9 @@ export class EvacuationService {
       this.store.transaction(async (tx) => {
         const node = findNodeById(tx, id);
         const before = findEvacuation(tx, id);
-        if (node?.state === done && before === undefined)
+        // A member in use has instances elsewhere after a failed evacuation, and after it joined again.
+        const isAwaited = kind === 'restore' && instancesAwayFrom(tx, id).length > 0;
+        if (node?.state === done && before === undefined && !isAwaited)
           throw new Fault('internal', `Cluster member is already ${kind === 'evacuate' ? 'evacuated' : 'restored'}`);
         setNodeState(tx, id, state);
         noteEvacuation(tx, { nodeId: id, kind, mode, startedAt });
@@ -213,17 +224,17 @@ export class EvacuationService {
     );
   }
 
-  /** Where it came from is remembered by the instance; the first of several members it left is the one it returns to. */
-  private async mark(id: number, member: string, isLeaving: boolean): Promise<void> {
-    await patiently(() =>
-      this.store.transaction(async (tx) => {
-        const origin = findInstanceById(tx, id)?.config[ORIGIN_KEY];
-        if (isLeaving && (origin ?? '') === '') patchInstanceConfig(tx, id, { [ORIGIN_KEY]: member });
-        if (!isLeaving && origin === member) patchInstanceConfig(tx, id, { [ORIGIN_KEY]: '' });
-      }),
-    );
+  private async mark(instanceId: number, nodeId: number, isLeaving: boolean): Promise<void> {
+    await patiently(() => this.store.transaction(async (tx) => (isLeaving ? noteOrigin : clearOrigin)(tx, instanceId, nodeId)));
   }
 }
+
+/** Such an instance may be this member's: older versions left the origin unchanged when a member was renamed. */
+const strandedNotices = (view: View, member: string): string[] =>
+  instancesOfUnknownOrigin(view).map(
+    ({ project, name, origin }) =>
+      `Instance ${quote(name)} in project ${quote(project)} was not moved back: it was evacuated from ${quote(origin)}, and no member has that name. If it belongs here, set its ${ORIGIN_KEY} to ${quote(member)} and restore again. Otherwise unset that key`,
+  );
 
 function asMode(mode: string): EvacuationMode {
   const error = mode === '' ? undefined : instanceConfigKey('cluster.evacuate')?.check(mode);

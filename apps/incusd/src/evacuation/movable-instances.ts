@@ -2,12 +2,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/go-text.js';
 import { StatusCode } from '@incus/api/envelope.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
-import {
-  findInstanceById,
-  type InstanceRecord,
-  listInstances,
-  listInstancesOfMember,
-} from '@incus/db/repositories/instances.repository.js';
+import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import {
@@ -26,8 +22,6 @@ import { PlacementScriptlet } from '../instances/placement-scriptlet.js';
 import { RemoteInstances } from '../instances/remote-instances.service.js';
 import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
-
-export const ORIGIN_KEY = 'volatile.evacuate.origin';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -52,9 +46,7 @@ export class MovableInstances {
 
   /** Those that left a member when it was evacuated, wherever they are. */
   async from(node: NodeRecord): Promise<MovableInstance[]> {
-    const records = await this.store.read((view) =>
-      listInstances(view, undefined).filter((record) => record.nodeId !== node.id && record.config[ORIGIN_KEY] === node.name),
-    );
+    const records = await this.store.read((view) => instancesAwayFrom(view, node.id).flatMap((id) => findInstanceById(view, id) ?? []));
     const running = await this.running(records);
     return this.store.readNow((view) => records.map((record) => this.describe(view, record, running.has(record.id))));
   }

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { listInstancesOfMember, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
+import { noteOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
 import { type FenceRecord, findFence, findLeaseMs, putFence, takeInstance } from '@incus/db/repositories/nodes-leases.repository.js';
 import { findNode, findNodeById, type NodeRecord, setNodeState } from '@incus/db/repositories/nodes.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
@@ -10,7 +11,7 @@ import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
 import type { InstancePlan } from '@incus/scheduler/evacuation.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { everyRound } from '../member/rounds.js';
-import { MovableInstances, ORIGIN_KEY } from '../evacuation/movable-instances.js';
+import { MovableInstances } from '../evacuation/movable-instances.js';
 import { PlanRunner } from '../evacuation/plan-runner.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { rootPool } from '../instances/instance-spec.js';
@@ -136,7 +137,7 @@ export class HealingService {
       const target = findNode(tx, move.to);
       if (target === undefined) throw conflict(`Cluster member ${JSON.stringify(move.to)} no longer exists`);
       takeInstance(tx, fence, instance.id, target.id);
-      patchInstanceConfig(tx, instance.id, { [ORIGIN_KEY]: node.name });
+      noteOrigin(tx, instance.id, node.id);
     });
     this.log.info({ instance: instance.name, from: node.name, to: move.to }, 'took over an instance of a lost member');
   }

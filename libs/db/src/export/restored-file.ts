@@ -1,6 +1,7 @@
 import { copyFileSync, existsSync, renameSync, rmSync } from 'node:fs';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import Database from 'better-sqlite3';
+import { certificateIn, type ExportedCertificate, forgetCertificate } from './exported-certificate.js';
 
 /** A member as an exported database has it. */
 export interface ExportedMember {
@@ -21,6 +22,7 @@ export interface ExportedDatabase {
   /** Position in the log it was exported from: the new log begins there. */
   readonly logIndex: number;
   readonly revision: number;
+  readonly certificate: ExportedCertificate;
 }
 
 /** @throws Fault `not-found`, `invalid`: it is no exported database. */
@@ -39,7 +41,7 @@ export function readExported(path: string): ExportedDatabase {
         'SELECT n.id, n.name, n.address, i.fingerprint, i.member, i.raft_address AS raftAddress FROM nodes n LEFT JOIN nodes_identities i ON i.node_id = n.id ORDER BY n.id',
       )
       .all() as ExportedRow[];
-    return { ...replica, members: members.map(exportedMember) };
+    return { ...replica, members: members.map(exportedMember), certificate: certificateIn(database) };
   } catch (error) {
     if (error instanceof Fault) throw error;
     throw new Fault('invalid', `${path} is no exported database: ${messageOf(error)}`, {}, { cause: error });
@@ -76,32 +78,22 @@ export interface RestoredMember {
  * Puts an exported database where the replica is; the one that was there stays beside it.
  * @param cluster The new log's.
  * @param self Undefined: a server in no cluster.
- * @returns Certificate and key that the cluster showed, when they were replaced once: then the database has them.
  */
-export function restoreReplica(
-  from: string,
-  to: string,
-  cluster: string,
-  self: RestoredMember | undefined,
-): { readonly certificate: string; readonly key: string } | undefined {
+export function restoreReplica(from: string, to: string, cluster: string, self: RestoredMember | undefined): void {
   const building = `${to}.restored`;
   rmSync(building, { force: true });
   copyFileSync(from, building);
   const database = new Database(building);
-  let shown: { readonly certificate: string; readonly key: string } | undefined;
   try {
     database.transaction(() => {
       database.prepare('UPDATE replica SET cluster = ?').run(cluster);
       database.prepare('DELETE FROM certificates WHERE type = 2').run();
       database.prepare('DELETE FROM nodes_identities').run();
-      if (self === undefined) return;
+      if (self === undefined) return forgetCertificate(database);
       const { nodeId, member, raftAddress, fingerprint, certificate } = self;
       database
         .prepare('INSERT INTO nodes_identities (node_id, member, raft_address, fingerprint, certificate) VALUES (?, ?, ?, ?, ?)')
         .run(nodeId, member, raftAddress, fingerprint, certificate);
-      const table = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'cluster_certificate'").get();
-      if (table === undefined) return;
-      shown = database.prepare("SELECT certificate, key FROM cluster_certificate WHERE certificate <> ''").get() as typeof shown;
     })();
   } finally {
     database.close();
@@ -109,5 +101,4 @@ export function restoreReplica(
   for (const suffix of ['-wal', '-shm']) rmSync(`${to}${suffix}`, { force: true });
   if (existsSync(to)) renameSync(to, `${to}.before-restore`);
   renameSync(building, to);
-  return shown;
 }

@@ -2,6 +2,7 @@ import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/auth-group.js';
 import { quote } from '@incus/api/go-text.js';
 import type { Tx, View } from '../store/store.js';
+import { ONLY_ON_NODE } from './nodes.repository.js';
 
 /** Who is in a group: see `AuthGroupPut.members`. */
 export const MEMBER_KINDS = ['oidc', 'claim', 'tls', 'token'] as const;
@@ -37,7 +38,9 @@ type Owned<T> = T & { readonly owner: number };
 const MEMBERS = `SELECT m.group_id AS owner, m.kind, coalesce(c.fingerprint, t.name, m.name) AS name FROM auth_groups_members m
   LEFT JOIN certificates c ON c.id = m.certificate_id LEFT JOIN auth_tokens t ON t.id = m.token_id ORDER BY m.kind, 3`;
 
-const ROLES = `SELECT r.group_id AS owner, r.role, r.type, coalesce(p.name, '') AS project, coalesce(i.name, im.fingerprint, n.name, a.name,
+const rolesWhere = (
+  condition: string,
+): string => `SELECT r.group_id AS owner, r.role, r.type, coalesce(p.name, '') AS project, coalesce(i.name, im.fingerprint, n.name, a.name,
     z.name, pr.name, pool.name, vp.name || '/' || v.name, p.name, '') AS name
   FROM auth_groups_roles r
   LEFT JOIN instances i ON i.id = r.instance_id LEFT JOIN images im ON im.id = r.image_id LEFT JOIN networks n ON n.id = r.network_id
@@ -46,7 +49,8 @@ const ROLES = `SELECT r.group_id AS owner, r.role, r.type, coalesce(p.name, '') 
   LEFT JOIN storage_volumes v ON v.id = r.storage_volume_id LEFT JOIN storage_pools vp ON vp.id = v.storage_pool_id
   LEFT JOIN projects p ON p.id = coalesce(r.project_id, i.project_id, im.project_id, n.project_id, a.project_id, z.project_id, pr.project_id,
     v.project_id)
-  ORDER BY r.type, 4, 5, r.role`;
+  WHERE ${condition} ORDER BY r.type, 4, 5, r.role`;
+const ROLES = rolesWhere('1');
 
 /** In the order of their names. */
 export function listAuthGroups(view: View): AuthGroupRecord[] {
@@ -55,6 +59,19 @@ export function listAuthGroups(view: View): AuthGroupRecord[] {
   const members = byOwner(view.all<Owned<GroupMember>>(MEMBERS));
   const roles = byOwner(view.all<Owned<AuthRole>>(ROLES));
   return groups.map((group) => ({ ...group, members: members.get(group.id) ?? [], roles: roles.get(group.id) ?? [] }));
+}
+
+export interface GroupRole extends AuthRole {
+  readonly group: string;
+}
+
+/** Roles on the instances, volumes and images that leave the database together with a cluster member. */
+export function rolesOnNode(view: View, nodeId: number): GroupRole[] {
+  const sql = rolesWhere(`i.node_id = ? OR v.node_id = ? OR im.id IN (${ONLY_ON_NODE})`);
+  const roles = byOwner(view.all<Owned<AuthRole>>(sql, nodeId, nodeId, nodeId));
+  return view
+    .all<GroupRow>('SELECT id, name, description FROM auth_groups ORDER BY name')
+    .flatMap(({ id, name }) => (roles.get(id) ?? []).map((role) => ({ ...role, group: name })));
 }
 
 function byOwner<T extends object>(rows: readonly Owned<T>[]): ReadonlyMap<number, T[]> {

@@ -68,8 +68,15 @@ export function updateClusterGroup(tx: Tx, id: number, content: ClusterGroupCont
   setMembers(tx, id, content.members);
 }
 
-export const renameClusterGroup = (tx: Tx, id: number, name: string): void =>
-  void tx.run('UPDATE cluster_groups SET name = ? WHERE id = ?', name, id);
+/** Instances that were placed in the group stay in it. */
+export function renameClusterGroup(tx: Tx, id: number, name: string): void {
+  tx.run(
+    "UPDATE instances_config SET value = ? WHERE key = 'volatile.cluster.group' AND value = (SELECT name FROM cluster_groups WHERE id = ?)",
+    name,
+    id,
+  );
+  tx.run('UPDATE cluster_groups SET name = ? WHERE id = ?', name, id);
+}
 
 export const deleteClusterGroup = (tx: Tx, id: number): void => void tx.run('DELETE FROM cluster_groups WHERE id = ?', id);
 

@@ -276,7 +276,7 @@ function failureDomain(tx: Tx, name: string): number | null {
 }
 
 /** Images whose files no other member has. */
-const ONLY_ON_NODE =
+export const ONLY_ON_NODE =
   'SELECT image_id FROM images_nodes a WHERE node_id = ? AND NOT EXISTS (SELECT 1 FROM images_nodes b WHERE b.image_id = a.image_id AND b.node_id <> a.node_id)';
 
 /** What keeps a member from being removed without force. */

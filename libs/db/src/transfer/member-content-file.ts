@@ -1,20 +1,26 @@
 import { migrations } from '../migrations/all.js';
 import { migrate } from '../migrations/migrate.js';
+import { listNodes, type NodeRecord } from '../repositories/nodes.repository.js';
 import { Connection } from '../store/connection.js';
+import type { View } from '../store/store.js';
 import { viewOf } from '../store/views.js';
-import { type MemberContent, readMemberContent } from './member-content.js';
 
 /**
- * What lies on a member, by a copy of its cluster's database. The copy is brought to this program's schema.
+ * Reads about one member in a copy of its cluster's database. The copy is brought to this program's schema.
  * @param fingerprint Of the member's certificate. @returns Undefined: the database does not know it.
  */
-export function memberContentIn(path: string, fingerprint: string, nowMs: number): MemberContent | undefined {
+export function readMemberIn<T>(
+  path: string,
+  fingerprint: string,
+  nowMs: number,
+  read: (view: View, node: NodeRecord) => T,
+): T | undefined {
   const connection = Connection.open(path, { readonly: false });
   try {
     migrate(connection, migrations, nowMs);
     const view = viewOf(connection, 0);
-    const node = view.get<{ id: number }>('SELECT node_id AS id FROM nodes_identities WHERE fingerprint = ?', fingerprint);
-    return node === undefined ? undefined : readMemberContent(view, node.id);
+    const node = listNodes(view).find(({ identity }) => identity?.fingerprint === fingerprint);
+    return node === undefined ? undefined : read(view, node);
   } finally {
     connection.close();
   }

@@ -8,6 +8,7 @@ import { command } from '../../cli/command.js';
 import { readStdin } from '../../input/key-values.js';
 import { writable } from '../../input/writable.js';
 import { readYaml } from '../../input/yaml-reader.js';
+import { printNotices } from '../cluster/notices.js';
 import { redeemJoinToken } from './cluster-join.js';
 import { preseedOfFlags } from './init-auto.js';
 import { printDump } from './init-dump.js';
@@ -93,7 +94,8 @@ async function joinCluster(client: IncusClient, cluster: InitClusterPreseed): Pr
   cluster.server_address = canonicalAddress(cluster.server_address);
   cluster.cluster_address = canonicalAddress(cluster.cluster_address);
   try {
-    await (await client.operation('PUT', '/1.0/cluster', writable(cluster, 'ClusterPut'))).wait();
+    const { metadata } = await (await client.operation('PUT', '/1.0/cluster', writable(cluster, 'ClusterPut'))).wait();
+    printNotices(metadata);
   } catch (error) {
     throw new Error(`Failed to join cluster: ${messageOf(error)}`, { cause: error });
   }

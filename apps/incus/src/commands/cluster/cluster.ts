@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import type { Cluster, ClusterMember, ClusterMemberState } from '@incus/api/cluster.js';
+import type { Cluster, ClusterMember, ClusterMemberState, ClusterNotices } from '@incus/api/cluster.js';
 import type { Server } from '@incus/api/server.js';
 import { messageOf } from '@incus/base/fault.js';
 import { checkKeyPair, pemTextOf } from '@incus/client/pem-file.js';
@@ -14,6 +14,7 @@ import { groups } from './group.js';
 import { memberUrl, requireCluster } from './member.js';
 import { edit, get, set, unset } from './member-config.js';
 import { evacuate, restore } from './member-state.js';
+import { printNotices } from './notices.js';
 import { role } from './role.js';
 import { add, listTokens, revokeToken } from './tokens.js';
 
@@ -131,8 +132,11 @@ const remove = command({
       print(`${FORCE_WARNING}Are you really sure you want to force removing ${name}? (yes/no): `);
       if (readLine()?.toLowerCase() !== 'yes') throw new Error('User aborted delete operation');
     }
-    await client.delete(memberUrl(name), { query: { force: flags.force ? 1 : undefined } });
+    const { envelope } = await client.call<ClusterNotices | null>('DELETE', memberUrl(name), {
+      query: { force: flags.force ? 1 : undefined },
+    });
     if (!cli.quiet) printLine(`Member ${name} removed`);
+    printNotices(envelope.metadata);
   },
 });
 

@@ -8,6 +8,7 @@ import { askBool } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
 import { memberUrl } from './member.js';
+import { printNotices } from './notices.js';
 
 const force = boolFlag('Force evacuation without user confirmation');
 
@@ -45,7 +46,9 @@ async function changeState(cli: Cli, argument: string, action: 'evacuate' | 'res
     } catch (error) {
       throw new Error(`Failed to update cluster member state: ${messageOf(error)}`, { cause: error });
     }
-    await waitFor(operation, progress);
+    const { metadata } = await waitFor(operation, progress);
+    progress.done();
+    printNotices(metadata);
   } finally {
     events?.close();
     progress.done();

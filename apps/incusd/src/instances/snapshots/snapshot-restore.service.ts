@@ -4,6 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
+import { ORIGIN_KEY } from '@incus/db/repositories/evacuation-origins.repository.js';
 import { findInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
 import {
   expand,
@@ -27,6 +28,7 @@ import { InstanceRuntime } from '../instance-runtime.js';
 import { rootDisk, rootPool } from '../instance-spec.js';
 import { withRootDisk } from '../migration/relocation-plan.js';
 import { withOwnIdentity } from '../own-identity.js';
+import { GROUP_KEY } from '../placement-facts.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { READY_KEY, withVolatile } from '../volatile-keys.js';
 import { SnapshotRecovery } from './snapshot-recovery.js';
@@ -158,7 +160,7 @@ export class SnapshotRestoreService {
 }
 
 /** Keys that tell of the present, whatever the snapshot remembers. */
-const OF_THE_PRESENT = ['volatile.last_state.power', READY_KEY];
+const OF_THE_PRESENT = ['volatile.last_state.power', READY_KEY, ORIGIN_KEY, GROUP_KEY];
 /** Names of host interfaces are chosen at each start. */
 const HOST_NAME = /^volatile\..+\.host_name$/;
 

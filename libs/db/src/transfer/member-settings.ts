@@ -1,0 +1,39 @@
+import { type GroupRole, rolesOnNode } from '../repositories/auth-groups.repository.js';
+import { findClusterGroup, projectsOfClusterGroup } from '../repositories/cluster-groups.repository.js';
+import { renameOrigin } from '../repositories/evacuation-origins.repository.js';
+import { findNode, type NodeContent, type NodeRecord, updateNode } from '../repositories/nodes.repository.js';
+import type { Tx, View } from '../store/store.js';
+
+/** What the operator set for a member, and what the cluster forgets when it removes the member. */
+export interface MemberSettings extends NodeContent {
+  readonly name: string;
+  /** Roles of authorization groups on the member's instances, volumes and images. */
+  readonly grants: readonly GroupRole[];
+}
+
+export function settingsOfMember(view: View, { id, name, description, failureDomain, roles, groups, config }: NodeRecord): MemberSettings {
+  return { name, description, failureDomain, roles, groups, config, grants: rolesOnNode(view, id) };
+}
+
+/** Cluster groups that a member was in and did not get back. */
+export interface SkippedGroups {
+  readonly missing: readonly string[];
+  /** Restricted projects may use the members of these. */
+  readonly restricted: readonly string[];
+}
+
+/**
+ * Gives a member that has joined again its former settings. They come from the member's own copy of the database, which may be out
+ * of date, so nothing that gives a right is applied: no grant, and no cluster group that a restricted project names.
+ * @param node As the join left it, in the default group.
+ */
+export function restoreMemberSettings(tx: Tx, node: NodeRecord, former: MemberSettings): SkippedGroups {
+  const missing = former.groups.filter((group) => findClusterGroup(tx, group) === undefined);
+  const restricted = former.groups.filter(
+    (group) => !missing.includes(group) && !node.groups.includes(group) && projectsOfClusterGroup(tx, group).length > 0,
+  );
+  const groups = former.groups.filter((group) => !missing.includes(group) && !restricted.includes(group));
+  updateNode(tx, node.id, { ...former, groups: groups.length > 0 ? groups : node.groups });
+  if (findNode(tx, former.name) === undefined) renameOrigin(tx, former.name, node.name);
+  return { missing, restricted };
+}
