@@ -3,13 +3,14 @@ import { type CapturedChange, createCapture, forgetCaptured, takeCaptured } from
 import { type Connection, isAboutState } from './connection.js';
 import { overtakenAgain } from './course.js';
 import { judgedBefore, refuse, remember } from './history.js';
+import { smallerOutcomes } from './large-deletions.js';
 import { schemaVersion, takeStep } from '../migrations/migrate.js';
 import type { Overtaken } from './row-turns.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import type { Commit, Revision } from './store.types.js';
 import { Tables } from './table-facts.js';
 import type { Tracer } from './trace.js';
-import { decodeCommand, type SchemaStep, type WriteSet } from './write-set.js';
+import { decodeCommand, type Outcome, type SchemaStep, type WriteSet } from './write-set.js';
 
 export type Verdict =
   /** Applied now. */
@@ -130,6 +131,11 @@ export class Applier {
     return this.tables.rowsOf(changes);
   }
 
+  /** See {@link smallerOutcomes}. */
+  smallerFormsOf(outcome: Outcome): Iterable<Outcome> {
+    return smallerOutcomes(outcome, this.tables);
+  }
+
   private one(bytes: Uint8Array, revision: Revision): Verdict {
     const command = decodeCommand(bytes);
     // Going on without it would be another state than that of the members who understand it.
@@ -192,7 +198,10 @@ export class Applier {
     return { kind: 'conflict', id, refused: { as: overtakenAgain(writeSet), rows: this.rowsOf(outcome.changes) } };
   }
 
-  /** Row by row in the order of the capture. Rows that went by a cascade come before the row that took them, so nothing cascades here. */
+  /**
+   * Row by row in the order of the capture. Rows that went by a cascade come before the row that took them, so nothing cascades here,
+   * except in a large deletion that left them out.
+   */
   private write(changes: readonly CapturedChange[]): readonly CapturedChange[] {
     const { connection, tables } = this;
     for (const { table, before, after } of changes) {

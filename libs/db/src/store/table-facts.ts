@@ -10,7 +10,17 @@ interface TableFacts {
   readonly key: readonly string[];
   /** Whether its `id` is drawn by SQLite where a row is inserted, and nobody refers to it. Such an id is not part of what members compare. */
   readonly hasLooseId: boolean;
+  readonly parents: readonly Parent[];
 }
+
+/** A row is deleted with the row of `parent` whose `id` is in its `column`. */
+interface Parent {
+  readonly column: string;
+  readonly parent: string;
+}
+
+const PARENTS = `SELECT "from" AS column, "table" AS parent FROM pragma_foreign_key_list(?)
+  WHERE on_delete = 'CASCADE' AND IFNULL("to", 'id') = 'id'`;
 
 export class Tables {
   private readonly facts: ReadonlyMap<string, TableFacts>;
@@ -32,10 +42,19 @@ export class Tables {
             columns: new Set(columns.map((column) => column.name)),
             key: key.length > 0 ? key : columns.map((column) => column.name),
             hasLooseId: key.length === 1 && key[0] === 'id' && !referred.has(name),
+            parents: connection.all<Parent>(PARENTS, name),
           },
         ];
       }),
     );
+  }
+
+  keyOf(table: string): readonly string[] {
+    return this.facts.get(table)?.key ?? [];
+  }
+
+  parentsOf(table: string): readonly Parent[] {
+    return this.facts.get(table)?.parents ?? [];
   }
 
   /** The row without what may differ where the same work runs again. */

@@ -12,7 +12,7 @@ import { RowTurns } from './row-turns.js';
 import type { CommittedEvent, Revision, Tx } from './store.types.js';
 import type { Turns } from './turns.js';
 import { txOf } from './views.js';
-import { encodeCommand, isTooLarge, type Outcome, tooLarge } from './write-set.js';
+import { encodeCommand, isTooLarge, type Outcome, tooLarge, type WriteSet } from './write-set.js';
 
 /** Keys reserved for a transaction that ran out of those of one table; doubled each time it does so again. */
 const KEYS_MIN = 64;
@@ -192,10 +192,11 @@ export class Transactions {
       if (outcome.changes.length === 0 && events.length === 0) return { result, proposal: undefined };
       if (unrepeatable !== undefined) throw invalid(`A change cannot depend on ${unrepeatable}`);
       const writeSet = { kind: 'write-set', id, base, trace, overtaken, outcome } as const;
-      const command = encodeCommand(writeSet);
-      if (isTooLarge(command)) throw tooLarge();
+      const whole = encodeCommand(writeSet);
+      const isWhole = !isTooLarge(whole);
+      const command = isWhole ? whole : smallerCommand(writeSet, applier.smallerFormsOf(outcome));
       const rows = applier.rowsOf(outcome.changes);
-      if (isInRows) applier.keep({ command, writeSet });
+      if (isInRows && isWhole) applier.keep({ command, writeSet });
       this.undecided++;
       return { result, proposal: { command, rows } };
     } catch (error) {
@@ -216,6 +217,15 @@ export class Transactions {
     const start = await this.run(async (tx) => reserveBlock(tx, table, count), calledMs);
     this.ids.grant(table, start, count);
   }
+}
+
+/** @throws Fault `invalid` when no form fits in the log. */
+function smallerCommand(writeSet: WriteSet, outcomes: Iterable<Outcome>): Buffer {
+  for (const outcome of outcomes) {
+    const command = encodeCommand({ ...writeSet, trace: undefined, outcome });
+    if (!isTooLarge(command)) return command;
+  }
+  throw tooLarge();
 }
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
