@@ -41,6 +41,8 @@ export const WARNING_TYPES = {
   uplinkDown: high(1001, 'The interface of a network has no connection'),
   softwareEmulation: low(1010, 'Virtual machine runs without KVM'),
   deviceNodesRemoved: low(1020, 'Device nodes were removed from a volume'),
+  changeNotApplied: high(1030, 'A saved change is not in effect'),
+  diskFull: high(1031, 'The disk of the database is full'),
 } as const satisfies Record<string, WarningType>;
 
 export type WarningKind = keyof typeof WARNING_TYPES;

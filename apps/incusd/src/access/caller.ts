@@ -45,6 +45,8 @@ export interface Caller {
   readonly requestor: EventLifecycleRequestor;
   /** Must allow a request too, whatever rights the identity has. */
   readonly scriptlet?: ScriptletLimit | undefined;
+  /** Adds a warning to the reply. Does nothing once the reply is sent. */
+  readonly warn?: (text: string) => void;
 }
 
 export const isTrusted = (caller: Caller): boolean => caller.identity.kind !== 'anonymous';

@@ -5,6 +5,7 @@ import { findNodeOfMember } from '@incus/db/repositories/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { sync } from '../http/reply.js';
+import type { ApplyFailure } from '../member/apply-failures.js';
 import type { RequestOf } from '../member/internal-calls.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
 import { NetworksReconciler } from '../networks/networks.reconciler.js';
@@ -58,17 +59,14 @@ export class ReconcileController {
   @Serves('converge')
   async reconcile({ kind, id }: RequestOf<'converge'>): Promise<AnswerTo<'converge'>> {
     await this.store.caughtUp(CATCH_UP_MS);
-    if (kind === 'certificate') {
-      await this.certificate.reconcile();
-      return sync();
-    }
-    if (kind === 'network-acl') {
-      await this.acls.reconcile();
-      return sync();
-    }
+    return sync<readonly ApplyFailure[] | undefined>(await this.converge(kind, id));
+  }
+
+  private async converge(kind: string, id: number): Promise<readonly ApplyFailure[]> {
+    if (kind === 'network-acl') return this.acls.reconcile();
+    if (kind === 'certificate') return this.certificate.reconcile().then(() => []);
     if (kind !== 'storage-pool' && kind !== 'network') throw invalid(`Unknown kind ${JSON.stringify(kind)}`);
     const reconciler = kind === 'network' ? this.networks : this.pools;
-    await (id === 0 ? reconciler.reconcile() : reconciler.make(id));
-    return sync();
+    return id === 0 ? reconciler.reconcile() : reconciler.make(id).then(() => []);
   }
 }

@@ -40,9 +40,15 @@ export function identify(request: IncomingMessage, response: ServerResponse | un
     allProjects,
     signal: goneSignal(request.socket),
     requestor: requestorOf(identity, request),
+    warn: (text: string) => addWarning(response, text),
   };
   const scriptlet = trust.scriptlet.admit(caller, request, response);
   return scriptlet === undefined ? caller : { ...caller, scriptlet };
+}
+
+/** Percent-encoded, so that the text has no commas, line breaks or characters that a header cannot hold. */
+function addWarning(response: ServerResponse | undefined, text: string): void {
+  if (response?.headersSent === false) response.appendHeader('x-incus-warning', encodeURIComponent(Buffer.from(text).toString()));
 }
 
 /** Aborts when the connection ends. */

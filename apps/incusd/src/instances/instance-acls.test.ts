@@ -6,7 +6,7 @@ import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
 test('access lists of an instance are applied once for each state of the database, and again after a failure', async () => {
   const nic = { type: 'nic', 'security.acls': 'web' };
   const instance = { id: 7, name: 'c1', project: 'default', expandedDevices: { eth0: nic } } as unknown as InstanceRecord;
-  const store = { revision: 1, readNow: (): unknown => [instance] };
+  const store = { revision: 1, readNow: (): unknown => [{ instance, rules: { wanted: '', revision: 1 } }] };
   const applied: number[] = [];
   let isBroken = false;
   const reconciler = new InstanceAclsReconciler(
@@ -19,6 +19,7 @@ test('access lists of an instance are applied once for each state of the databas
         if (isBroken) throw new Error('nft is away');
       },
     } as never,
+    { report: () => undefined, resolve: () => undefined } as never,
     pino({ level: 'silent' }),
   );
   // The change itself, and the client that made it.

@@ -4,6 +4,7 @@ import type { StatusCode } from '@incus/api/envelope.js';
 import { configMap, devicesMap, integer, text } from '@incus/api/go-json.schema.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import type { Operation } from '@incus/api/operation.js';
+import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
 
 /** How far a member's log is. */
@@ -116,12 +117,12 @@ export const INTERNAL_CALLS = {
     reply: nothing,
     isRepeatable: false,
   },
-  /** Makes the member follow a committed change. `id` 0: everything of that kind. */
+  /** Makes the member follow a committed change. `id` 0: everything of that kind; the reply lists what it could not apply. */
   converge: {
     method: 'POST',
     path: '/internal/cluster/converge',
     request: z.object({ kind: text, id: integer }),
-    reply: nothing,
+    reply: json<readonly ApplyFailure[] | undefined>(),
     isRepeatable: true,
   },
   /** Answers when the member has the image's files. */

@@ -20,7 +20,8 @@ import { getNode, listNodes } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { AnnouncedEvent, Store, Tx, View } from '@incus/db/store/store.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import { PeerReconcilers } from '../member/peer-reconcilers.js';
+import type { Caller } from '../access/caller.js';
+import { PeerReconcilers, type Rollout } from '../member/peer-reconcilers.js';
 import { checkMemberConfigs, type MemberConfigs } from '../member/member-configs.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
@@ -108,16 +109,16 @@ export class ClusteredNetworks {
     });
   }
 
-  /** Members that are there are done with it when this returns. */
-  async followed(): Promise<void> {
-    await this.peers.reconcile('network');
+  /** Waits until the online members have applied a change. @throws Fault `internal` when one could not */
+  confirm(caller: Caller, change: Pick<Rollout, 'baseRevision' | 'isRemoval'>): Promise<void> {
+    return this.peers.confirm(caller, { kind: 'network', ...change });
   }
 
   /** Whoever made its part removes it. */
   private async undo(id: number): Promise<void> {
     await this.store.transaction((tx) => deleteNetwork(tx, id));
-    await this.reconciler.reconcile();
-    await this.followed();
+    // The client gets the error of the creation. A member that keeps a leftover logs that.
+    await this.peers.failuresOf(undefined, { kind: 'network', baseRevision: this.store.revision, here: this.reconciler.reconcile() });
   }
 
   /** Nothing may use it before all have it: so it is marked until then. */

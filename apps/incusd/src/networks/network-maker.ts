@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { filtersBridges } from '@incus/drivers/network/bridge-netfilter.js';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
@@ -45,6 +46,16 @@ export class NetworkMaker {
     if (!isDone) await driver.applyRules(spec, this.nicsOf(network));
     this.here.note(network, rules);
     await this.warnOfForwards(spec);
+  }
+
+  /** A text that changes when anything does that {@link make} applies. */
+  wantedOf(network: NetworkRecord): string {
+    try {
+      return JSON.stringify([network.config, rulesOf(this.specs.of(network))]);
+    } catch (error) {
+      // The rules cannot even be built, which is the failure that the caller reports.
+      return messageOf(error);
+    }
   }
 
   /** Of two instances with one fixed address the older has it, as at a start. */

@@ -31,6 +31,7 @@ import { NetworkAvailability } from './network-availability.js';
 import { type NetworkDrivers, NetworkDriversOf } from './network-drivers.port.js';
 import { NetworkLeases } from './network-leases.service.js';
 import { NetworkMaker } from './network-maker.js';
+import { NetworkRollout } from './network-rollout.js';
 import { NetworkSpecs } from './network-specs.js';
 import { OverlayNetworks } from './ovn/overlay-networks.js';
 import { OverlayReconciler } from './ovn/overlay.reconciler.js';
@@ -117,6 +118,7 @@ export const networkDriversProvider = {
     LoadBalancersService,
     NetworkPeersService,
     NetworkMaker,
+    NetworkRollout,
     NetworkSpecs,
     OverlayNetworks,
     OverlayReconciler,

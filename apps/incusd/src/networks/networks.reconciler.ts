@@ -1,9 +1,10 @@
 import { readdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { faultFrom, messageOf, notFound } from '@incus/base/fault.js';
+import { messageOf, notFound } from '@incus/base/fault.js';
 import { bridgeNetworkNameError, networkNameError } from '@incus/api/names.js';
 import { findNetworkById, listNetworks, type NetworkRecord, setNetworkMemberState } from '@incus/db/repositories/networks.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Settings } from '../config/settings.js';
 import { networkEvent } from './network-events.js';
@@ -38,10 +39,12 @@ const TABLES: ReadonlySet<string> = new Set([
 
 const stateHere = (network: NetworkRecord, member: string) => network.members.find((one) => one.name === member)?.state;
 
+const objectOf = ({ project, name }: NetworkRecord): AppliedObject => ({ type: 'network', project, name });
+
 /**
  * Makes this member's networks match the database.
  *
- * 1. A network that cannot be brought up is `Unavailable`, with the reason in the log; the daemon goes on and tries again.
+ * 1. A network that cannot be brought up is `Unavailable`, with a warning. The others are still applied, and it is retried.
  * 2. What a crash interrupted is finished: a network that was being created or changed is made as the database has it, what
  *    was being removed or renamed away and is not in the database is taken off the host.
  * 3. What other members change is followed, and what they changed while this one was away.
@@ -55,6 +58,8 @@ export class NetworksReconciler {
   private isSuspended = false;
   /** The database is being exchanged for another: what it says is not to be followed. */
   private isHeld = false;
+  private isStopped = false;
+  private readonly failures = new ApplyFailures();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -91,6 +96,7 @@ export class NetworksReconciler {
   }
 
   stop(): void {
+    this.isStopped = true;
     this.unwatch?.();
     clearTimeout(this.retry);
     this.retry = undefined;
@@ -105,23 +111,9 @@ export class NetworksReconciler {
     });
   }
 
-  /** Resolves when everything the database said at the call has been tried. */
-  reconcile(): Promise<void> {
+  /** Resolves when everything the database said at the call has been tried, to what could not be applied. */
+  reconcile(): Promise<ApplyFailure[]> {
     return this.turns.take(() => this.pass());
-  }
-
-  /**
-   * Makes a change of the database, and returns when the networks of this member have followed.
-   * @param attempted Stands before the reason when it fails.
-   */
-  async change<T>(attempted: string, work: () => Promise<T>): Promise<T> {
-    try {
-      const result = await work();
-      await this.reconcile();
-      return result;
-    } catch (error) {
-      throw faultFrom(attempted, error);
-    }
   }
 
   /** Leaves the networks of this member as they are, whatever the database says, until {@link release}. */
@@ -149,17 +141,21 @@ export class NetworksReconciler {
     this.reconcile().catch((error: unknown) => this.log.error({ err: error }, 'could not reconcile networks'));
   }
 
-  private async pass(): Promise<void> {
-    if (this.isHeld) return;
-    await this.sets.reconcile();
-    if (!this.isSuspended)
-      for (const network of this.own()) {
-        const isHere = this.here.isAs(network) && stateHere(network, this.member()) === 'created';
-        await (isHere ? this.followRules(network) : this.bringUp(network));
-      }
+  private async pass(): Promise<ApplyFailure[]> {
+    if (this.isHeld) return [];
+    const ofSets = await this.sets.reconcile();
+    const own = this.isSuspended ? [] : this.own();
+    for (const network of own) {
+      const isHere = this.here.isAs(network) && stateHere(network, this.member()) === 'created';
+      await (isHere ? this.followRules(network) : this.bringUp(network));
+    }
     const known = new Set(this.ofMember().map((network) => network.id));
-    for (const network of this.here.all.filter((one) => !known.has(one.id))) await this.takeAway(network);
-    if (this.availability.unavailable.size > 0) this.tryAgainLater();
+    const deleted = this.here.all.filter((one) => !known.has(one.id));
+    for (const network of deleted) await this.takeAway(network);
+    this.failures.keepOnly([...own, ...deleted].map(objectOf));
+    const failures = [...ofSets, ...this.failures.all];
+    if (failures.length > 0 || this.availability.unavailable.size > 0) this.tryAgainLater();
+    return failures;
   }
 
   private async takeAway(network: NetworkRecord): Promise<void> {
@@ -167,7 +163,9 @@ export class NetworksReconciler {
       await networkDriver(this.drivers, network.type).remove(network);
       this.here.forget(network.id);
       this.availability.setAvailable(network.id);
+      this.failures.clear(objectOf(network));
     } catch (error) {
+      this.failures.note(objectOf(network), error, { wanted: 'deleted', revision: this.store.revision });
       this.log.error({ err: error, network: network.name }, 'could not remove a deleted network from this member');
     }
   }
@@ -226,7 +224,9 @@ export class NetworksReconciler {
   private async attempt(network: NetworkRecord, work: () => Promise<void>): Promise<void> {
     try {
       await work();
+      this.failures.clear(objectOf(network));
     } catch (error) {
+      this.failures.note(objectOf(network), error, { wanted: this.maker.wantedOf(network), revision: this.store.revision });
       this.availability.setUnavailable(network.id, messageOf(error));
       this.log.error({ err: error, network: network.name, project: network.project }, 'could not start a network');
     }
@@ -246,34 +246,35 @@ export class NetworksReconciler {
     });
   }
 
+  /** A planned retry stays: frequent changes must not put it off. */
   private tryAgainLater(): void {
-    clearTimeout(this.retry);
-    this.retry = setTimeout(
-      () =>
-        void this.tryAgain().catch((error: unknown) =>
-          this.log.error({ err: error }, 'could not apply a network to this member; retrying'),
-        ),
-      RETRY_MS,
-    );
-    this.retry.unref();
+    if (this.isStopped) return;
+    this.retry ??= setTimeout(() => {
+      this.retry = undefined;
+      this.tryAgain().catch((error: unknown) => this.log.error({ err: error }, 'could not apply a network to this member'));
+    }, RETRY_MS).unref();
   }
 
   private async tryAgain(): Promise<void> {
     for (const id of [...this.availability.unavailable.keys()]) {
       await this.turns.take(async () => {
-        if (this.isHeld) return;
+        if (this.isAtRest) return;
         const network = this.own().find((candidate) => candidate.id === id);
         if (network === undefined) this.availability.setAvailable(id);
         else await this.bringUp(network);
       });
     }
-    if (this.retry !== undefined && this.availability.unavailable.size > 0) this.tryAgainLater();
+    // Address sets and deleted networks. It plans the next retry.
+    if (!this.isStopped) await this.reconcile();
   }
 
   /** Networks on the host that the database does not know. Their folder is what tells them from other interfaces. */
   private async removeStrays(): Promise<void> {
     const known = new Set(this.own().map((network) => network.name));
-    const folders = await readdir(this.settings.paths.networks).catch(() => []);
+    const folders = await readdir(this.settings.paths.networks).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') this.log.error({ err: error }, 'could not look for leftovers of networks');
+      return [];
+    });
     for (const name of folders) {
       if (known.has(name) || networkNameError(name) !== undefined) continue;
       try {

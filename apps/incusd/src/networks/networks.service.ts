@@ -157,6 +157,7 @@ export class NetworksService {
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: Network) => NetworkPut, target = ''): Promise<void> {
+    const baseRevision = this.store.revision;
     await this.turns.take(async () => {
       const { network, shown, taken } = await this.store.read((view) => {
         const found = this.load(view, caller, name);
@@ -200,7 +201,7 @@ export class NetworksService {
       });
       this.availability.setAvailable(network.id);
     });
-    await this.clustered.followed();
+    await this.clustered.confirm(caller, { baseRevision });
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<{ readonly project: string }> {
@@ -245,6 +246,7 @@ export class NetworksService {
   }
 
   async remove(caller: Caller, name: string): Promise<void> {
+    const baseRevision = this.store.revision;
     await this.turns.take(async () => {
       const { network, used } = await this.store.read((view) => {
         const found = this.load(view, caller, name);
@@ -267,7 +269,7 @@ export class NetworksService {
       });
       this.availability.setAvailable(network.id);
     });
-    await this.clustered.followed();
+    await this.clustered.confirm(caller, { baseRevision, isRemoval: true });
   }
 
   /** Of a managed network. @throws Fault `not-found` */

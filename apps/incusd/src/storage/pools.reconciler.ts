@@ -9,9 +9,11 @@ import {
   type StoragePoolRecord,
 } from '@incus/db/repositories/storage-pools.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
+import { WarningsService } from '../warnings/warnings.service.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
@@ -23,7 +25,7 @@ const RETRY_MS = 60_000;
  *
  * 1. A pool that is created in the cluster but pending here is created here, also after this member was offline.
  * 2. A changed configuration is applied. Changes that this member made itself are skipped ({@link note}, {@link forget}).
- * 3. A deleted pool is removed here, unless it still has content: then it stays, and the log says so.
+ * 3. A deleted pool is removed here, unless it still has content: then it stays, and the client is warned.
  * 4. Changes run one after the other.
  */
 @Injectable()
@@ -35,12 +37,16 @@ export class PoolsReconciler {
   private turn: Promise<unknown> = Promise.resolve();
   private retry: NodeJS.Timeout | undefined;
   private unwatch: (() => void) | undefined;
+  private readonly failures = new ApplyFailures();
+  /** Deleted pools that could not be removed here, kept until the member that deleted them has asked. */
+  private readonly leftovers = new ApplyFailures();
 
   constructor(
     @StoreOf private readonly store: Store,
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}
 
@@ -85,13 +91,13 @@ export class PoolsReconciler {
     await this.next(async () => void (this.isHeld = true));
   }
 
-  release(): Promise<void> {
+  async release(): Promise<void> {
     this.isHeld = false;
-    return this.reconcile();
+    await this.reconcile();
   }
 
-  /** Resolves when everything the database said at the call has been tried. */
-  reconcile(): Promise<void> {
+  /** Resolves when everything the database said at the call has been tried, to the pools that could not be applied. */
+  reconcile(): Promise<ApplyFailure[]> {
     return this.next(() => this.pass());
   }
 
@@ -109,12 +115,14 @@ export class PoolsReconciler {
     return this.store.readNow((view) => listStoragePools(view, this.thisMember.id)).filter((pool) => pool.localStatus !== undefined);
   }
 
-  private async pass(): Promise<void> {
-    if (this.isHeld) return;
+  private async pass(): Promise<ApplyFailure[]> {
+    if (this.isHeld) return [];
     const wanted = this.wanted();
     for (const pool of wanted.filter((one) => one.status === 'Created')) await this.attempt(pool, () => this.followOne(pool));
     const names = new Set(wanted.map((pool) => pool.name));
-    for (const pool of [...this.here.values()].filter((one) => !names.has(one.name))) await this.attempt(pool, () => this.removeHere(pool));
+    for (const pool of [...this.here.values()].filter((one) => !names.has(one.name))) await this.removeHere(pool);
+    this.failures.keepOnly(wanted.map(objectOf));
+    return [...this.failures.all, ...this.leftovers.all];
   }
 
   private async followOne(pool: StoragePoolRecord): Promise<void> {
@@ -128,11 +136,16 @@ export class PoolsReconciler {
   }
 
   private async attempt(pool: StoragePoolRecord, work: () => Promise<void>): Promise<void> {
+    const entity = { type: 'storagePool', id: pool.id } as const;
     try {
       await work();
+      this.failures.clear(objectOf(pool));
+      this.warnings.resolve({ kind: 'changeNotApplied', entity });
     } catch (error) {
+      this.failures.note(objectOf(pool), error, { wanted: JSON.stringify(pool.config), revision: this.store.revision });
       this.log.error({ err: error, pool: pool.name }, 'could not configure a storage pool on this member');
       if (pool.localStatus !== 'Created') this.mounts.setUnavailable(pool.name, messageOf(error));
+      else this.warnings.report({ kind: 'changeNotApplied', entity, message: messageOf(error) });
       this.retry ??= setTimeout(() => {
         this.retry = undefined;
         this.reconcileInBackground();
@@ -166,12 +179,19 @@ export class PoolsReconciler {
 
   private async removeHere(pool: StoragePoolRecord): Promise<void> {
     this.forget(pool.name);
-    const driver = await this.drivers.require(pool.driver);
-    await driver.deletePool(this.mounts.specOf(pool));
-    this.mounts.setAvailable(pool.name);
-    this.log.info({ pool: pool.name }, 'removed a storage pool from this member');
+    try {
+      await (await this.drivers.require(pool.driver)).deletePool(this.mounts.specOf(pool));
+      this.mounts.setAvailable(pool.name);
+      this.log.info({ pool: pool.name }, 'removed a storage pool from this member');
+    } catch (error) {
+      this.leftovers.note(objectOf(pool), error, { wanted: String(pool.id), revision: this.store.revision });
+      setTimeout(() => this.leftovers.clear(objectOf(pool)), RETRY_MS).unref();
+      this.log.error({ err: error, pool: pool.name }, 'a deleted storage pool stays on this member; remove it by hand');
+    }
   }
 }
+
+const objectOf = ({ name }: StoragePoolRecord): AppliedObject => ({ type: 'storage_pool', project: '', name });
 
 function isSame(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): boolean {
   const keys = Object.keys(a);

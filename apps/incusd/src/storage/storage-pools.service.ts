@@ -147,6 +147,7 @@ export class StoragePoolsService {
       return { current, put };
     };
     await this.alone(name, async () => {
+      const baseRevision = this.store.revision;
       const { current, put } = await this.store.read(checked);
       const [before, after] = [this.mounts.specOf(current), this.mounts.specOf({ ...current, config: put.config })];
       await Undo.run(async (undo) => {
@@ -161,7 +162,7 @@ export class StoragePoolsService {
           tx.emit(poolEvent(caller, 'storage-pool-updated', name, target === '' ? undefined : { target }));
         });
       });
-      await this.clustered.followed();
+      await this.clustered.confirm(caller, { baseRevision });
     });
   }
 
@@ -186,11 +187,12 @@ export class StoragePoolsService {
         throw error;
       }
       this.reconciler.forget(pool.name);
+      const baseRevision = this.store.revision;
       await this.store.transaction(async (tx) => {
         await deleteStoragePool(tx, pool.id);
         tx.emit(poolEvent(caller, 'storage-pool-deleted', name));
       });
-      await this.clustered.followed();
+      await this.clustered.confirm(caller, { baseRevision, isRemoval: true });
     });
   }
 

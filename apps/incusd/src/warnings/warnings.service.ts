@@ -129,10 +129,12 @@ export class WarningsService {
     );
   }
 
-  /** It is over, if it ever was. */
-  resolve(what: Resolved): void {
+  /** It is over, if it ever was. Each member has its own part of a network or pool, so it resolves only its own warnings of those. */
+  resolve(given: Resolved): void {
+    const isPerMember = given.entity?.type === 'network' || given.entity?.type === 'storagePool';
     const at = new Date().toISOString();
     this.write(async () => {
+      const what = isPerMember ? { ...given, nodeId: this.thisMember.id } : given;
       // Most of the time there is nothing, and nothing to wait for.
       if (this.store.readNow((view) => openWarnings(view, what)).length === 0) return;
       await this.store.transaction(async (tx) => {

@@ -25,6 +25,8 @@ export interface FakeNetworkFailures {
   /** Message of the next failures of `converge`; undefined lets it succeed. */
   converge: string | undefined;
   remove: string | undefined;
+  /** Message of the failures of `applyRules`, by the name of the network. */
+  readonly rules: Map<string, string>;
 }
 
 /**
@@ -32,7 +34,7 @@ export interface FakeNetworkFailures {
  * serves as the network of machines without root.
  */
 export class FakeNetworkDriver implements NetworkDriver {
-  readonly failures: FakeNetworkFailures = { converge: undefined, remove: undefined };
+  readonly failures: FakeNetworkFailures = { converge: undefined, remove: undefined, rules: new Map() };
   /** Hardware addresses whose leases were ended, in that order. */
   readonly endedLeases: string[] = [];
   private readonly networks = new Map<string, FakeNetwork>();
@@ -87,6 +89,8 @@ export class FakeNetworkDriver implements NetworkDriver {
   /** Refuses what nft would never see, too. */
   async applyRules(network: NetworkSpec): Promise<void> {
     rulesetOf(network);
+    const failure = this.failures.rules.get(network.name);
+    if (failure !== undefined) throw new Fault('internal', failure);
     const known = this.networks.get(network.name);
     if (known !== undefined) this.networks.set(network.name, { ...known, spec: network });
   }

@@ -22,6 +22,7 @@ import { isAddressSet } from '@incus/drivers/network/address-set-names.js';
 import { memoized } from '@incus/base/memoized.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
+import type { ApplyFailure } from '../../member/apply-failures.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
@@ -80,6 +81,7 @@ export class NetworkAclsService {
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: NetworkAcl) => NetworkAclPut): Promise<void> {
+    const baseRevision = this.store.revision;
     const isEnforced = await this.store.transaction(async (tx) => {
       const acl = this.acl(tx, caller, name);
       const users = this.users(tx);
@@ -89,12 +91,12 @@ export class NetworkAclsService {
       tx.emit(aclEvent(caller, 'network-acl-updated', acl.project, name));
       return users.isEnforced(acl);
     });
-    if (isEnforced) await Promise.all([this.reconcile(), this.peers.reconcile('network-acl')]);
+    if (isEnforced) await this.peers.confirm(caller, { kind: 'network-acl', baseRevision, here: this.reconcile() });
   }
 
-  /** Resolves when this member's firewall says what the database does. */
-  async reconcile(): Promise<void> {
-    await Promise.all([this.networks.reconcile(), this.instanceAcls.reconcile()]);
+  /** Resolves when this member's firewall says what the database does, to the objects for which it does not. */
+  async reconcile(): Promise<ApplyFailure[]> {
+    return (await Promise.all([this.networks.reconcile(), this.instanceAcls.reconcile()])).flat();
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<{ readonly project: string }> {

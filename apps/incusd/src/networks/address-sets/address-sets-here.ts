@@ -7,11 +7,18 @@ import { applyAddressSets, removeAddressSets, type SetTable } from '@incus/drive
 import type { AccessList } from '@incus/drivers/network/driver.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
 import { StoreOf } from '../../store.port.js';
 
+type SetName = Pick<AddressSetRecord, 'project' | 'id' | 'name'>;
+
+const TABLES: readonly SetTable[] = ['inet', 'bridge'];
+
+const objectOf = ({ project, name }: SetName): AppliedObject => ({ type: 'network_address_set', project, name });
+
 /** What rules of this host call a set. Bridges belong to the default project; sets of others must not be taken for its own. */
-export const setKey = ({ project, id, name }: Pick<AddressSetRecord, 'project' | 'id' | 'name'>): string =>
-  project === DEFAULT_PROJECT ? name : `p.${id}`;
+export const setKey = ({ project, id, name }: SetName): string => (project === DEFAULT_PROJECT ? name : `p.${id}`);
 
 /** Sets of addresses in this host's firewall: those that rules name, with what the database has in them. */
 @Injectable()
@@ -19,42 +26,68 @@ export class AddressSetsHere {
   /** Contents by name, as they were last written. */
   private readonly written: Readonly<Record<SetTable, Map<string, string>>> = { inet: new Map(), bridge: new Map() };
   private last: Promise<void> = Promise.resolve();
+  private readonly failures = new ApplyFailures();
 
   constructor(
     @StoreOf private readonly store: Store,
     @Settings private readonly settings: Settings,
+    @Log private readonly log: Log,
   ) {}
 
   /** Call before rules of the lists are written. */
   require(table: SetTable, lists: readonly AccessList[]): Promise<void> {
-    const names = addressSetsIn(lists);
-    return names.length === 0 ? Promise.resolve() : this.inTurn(() => this.write(table, names));
-  }
-
-  /** Writes what has changed, and removes sets that are gone. Rules stay as they are. */
-  reconcile(): Promise<void> {
+    const names = new Set(addressSetsIn(lists));
+    if (names.size === 0) return Promise.resolve();
     return this.inTurn(async () => {
-      for (const table of ['inet', 'bridge'] as const) await this.write(table, [...this.written[table].keys()]);
+      for (const set of this.store.readNow(listAddressSetNames)) if (names.has(setKey(set))) await this.write(table, set);
     });
   }
 
-  private async write(table: SetTable, names: readonly string[]): Promise<void> {
-    if (names.length === 0) return;
-    const written = this.written[table];
-    const known = new Map(this.store.readNow(listAddressSetNames).map((set) => [setKey(set), set]));
-    for (const name of names) {
-      const set = known.get(name);
-      const addresses = set && this.store.readNow((view) => findAddressSet(view, set.project, set.name))?.addresses;
-      if (addresses === undefined) continue;
-      const text = addresses.join();
-      if (written.get(name) !== text && !this.settings.fake) await applyAddressSets(table, [{ name, addresses }]);
-      written.set(name, text);
-      // Other requests are served between two sets, which may be large.
-      await setImmediate();
+  /** Writes what has changed, and removes sets that are gone. Rules stay as they are. @returns The sets that could not be written. */
+  async reconcile(): Promise<ApplyFailure[]> {
+    await this.inTurn(async () => {
+      if (this.written.inet.size + this.written.bridge.size === 0) return;
+      const sets = this.store.readNow(listAddressSetNames);
+      for (const set of sets) await this.follow(set);
+      this.failures.keepOnly(sets.map(objectOf));
+      for (const table of TABLES) await this.removeDeleted(table, new Set(sets.map(setKey)));
+    });
+    return this.failures.all;
+  }
+
+  private async follow(set: SetName): Promise<void> {
+    try {
+      for (const table of TABLES) if (this.written[table].has(setKey(set))) await this.write(table, set);
+      this.failures.clear(objectOf(set));
+    } catch (error) {
+      this.failures.note(objectOf(set), error, { wanted: this.addressesOf(set)?.join() ?? '', revision: this.store.revision });
+      this.log.error({ err: error, set: set.name, project: set.project }, 'could not write an address set to the firewall');
     }
-    const gone = names.filter((name) => !known.has(name) && written.has(name));
-    if (gone.length > 0 && !this.settings.fake) await removeAddressSets(table, gone);
-    for (const name of gone) written.delete(name);
+  }
+
+  private async write(table: SetTable, set: SetName): Promise<void> {
+    const addresses = this.addressesOf(set);
+    if (addresses === undefined) return;
+    const [name, text] = [setKey(set), addresses.join()];
+    if (this.written[table].get(name) !== text && !this.settings.fake) await applyAddressSets(table, [{ name, addresses }]);
+    this.written[table].set(name, text);
+    // Other requests are served between two sets, which may be large.
+    await setImmediate();
+  }
+
+  /** No rule names a deleted set, so a leftover filters nothing. The next pass tries again. */
+  private async removeDeleted(table: SetTable, existing: ReadonlySet<string>): Promise<void> {
+    const deleted = [...this.written[table].keys()].filter((name) => !existing.has(name));
+    try {
+      if (deleted.length > 0 && !this.settings.fake) await removeAddressSets(table, deleted);
+      for (const name of deleted) this.written[table].delete(name);
+    } catch (error) {
+      this.log.error({ err: error, sets: deleted }, 'could not remove deleted address sets from the firewall');
+    }
+  }
+
+  private addressesOf({ project, name }: SetName): readonly string[] | undefined {
+    return this.store.readNow((view) => findAddressSet(view, project, name))?.addresses;
   }
 
   private inTurn(work: () => Promise<void>): Promise<void> {

@@ -81,6 +81,7 @@ export class NetworkAddressSetsService {
     const put = change(render(stored, []));
     requireShortLists([put.config], [stored.config]);
     const checked = await checkAddresses(put.addresses, stored.addresses);
+    const baseRevision = this.store.revision;
     await this.store.transaction(async (tx) => {
       const set = this.find(tx, caller, name);
       const content = checkedAddressSet(change(render(set, [])), checked);
@@ -88,7 +89,7 @@ export class NetworkAddressSetsService {
       await updateAddressSet(tx, set.id, content);
       tx.emit(setEvent(caller, 'network-address-set-updated', set.project, name));
     });
-    await this.followed();
+    await this.peers.confirm(caller, { kind: 'network-acl', baseRevision, here: this.networks.reconcile() });
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<{ readonly project: string }> {
@@ -104,17 +105,14 @@ export class NetworkAddressSetsService {
   }
 
   async remove(caller: Caller, name: string): Promise<void> {
+    const baseRevision = this.store.revision;
     await this.store.transaction(async (tx) => {
       const set = this.find(tx, caller, name);
       if (usersIn(tx)(set).length > 0) throw invalid('Cannot delete address set that is in use');
       await deleteAddressSet(tx, set.id);
       tx.emit(setEvent(caller, 'network-address-set-deleted', set.project, name));
     });
-    await this.followed();
-  }
-
-  private async followed(): Promise<void> {
-    await Promise.all([this.networks.reconcile(), this.peers.reconcile('network-acl')]);
+    await this.peers.confirm(caller, { kind: 'network-acl', baseRevision, here: this.networks.reconcile(), isRemoval: true });
   }
 
   /** @throws Fault `not-found` */

@@ -23,7 +23,7 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { loadNetwork } from '../network-access.js';
 import { networkEvent } from '../network-events.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
+import { NetworkRollout } from '../network-rollout.js';
 import { requireOutside, requireUnusedForward } from '../ovn/external-addresses.js';
 import { isTaken } from './taken-addresses.js';
 
@@ -42,7 +42,7 @@ export class NetworkForwardsService {
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
+    @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
   ) {}
 
   /** Of all members. */
@@ -63,7 +63,7 @@ export class NetworkForwardsService {
 
   /** @returns The address in its canonical form, and the project of its network. */
   async create(caller: Caller, name: string, post: NetworkForwardsPost): Promise<{ readonly project: string; readonly address: string }> {
-    return this.reconciler.change('Failed creating forward', () =>
+    const commit = (): Promise<{ readonly project: string; readonly address: string }> =>
       this.store.transaction(async (tx) => {
         const network = this.network(tx, caller, name);
         const listen = parseIp(post.listen_address);
@@ -86,13 +86,13 @@ export class NetworkForwardsService {
         );
         tx.emit(forwardEvent(caller, 'network-forward-created', network, address));
         return { project: network.project, address };
-      }),
-    );
+      });
+    return this.rollout.change(caller, 'Failed creating forward', commit, ({ address }) => this.deleteRow(caller, name, address));
   }
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
   async update(caller: Caller, name: string, address: string, change: (current: NetworkForward) => NetworkForwardPut): Promise<void> {
-    await this.reconciler.change('Failed updating forward', () =>
+    await this.rollout.change(caller, 'Failed updating forward', () =>
       this.store.transaction(async (tx) => {
         const network = this.network(tx, caller, name);
         const forward = this.here(tx, network, address);
@@ -107,14 +107,16 @@ export class NetworkForwardsService {
   }
 
   async remove(caller: Caller, name: string, address: string): Promise<void> {
-    await this.reconciler.change('Failed deleting forward', () =>
-      this.store.transaction(async (tx) => {
-        const network = this.network(tx, caller, name);
-        if (network.type === 'ovn') requireUnusedForward(tx, network, address);
-        await deleteNetworkForward(tx, this.here(tx, network, address).id);
-        tx.emit(forwardEvent(caller, 'network-forward-deleted', network, address));
-      }),
-    );
+    await this.rollout.change(caller, 'Failed deleting forward', () => this.deleteRow(caller, name, address));
+  }
+
+  private deleteRow(caller: Caller, name: string, address: string): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      const network = this.network(tx, caller, name);
+      if (network.type === 'ovn') requireUnusedForward(tx, network, address);
+      await deleteNetworkForward(tx, this.here(tx, network, address).id);
+      tx.emit(forwardEvent(caller, 'network-forward-deleted', network, address));
+    });
   }
 
   private isHere({ member }: NetworkForwardRecord): boolean {

@@ -27,7 +27,7 @@ import { StoreOf } from '../../store.port.js';
 import { loadNetwork } from '../network-access.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { networkEvent } from '../network-events.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
+import { NetworkRollout } from '../network-rollout.js';
 import { requireOutside } from '../ovn/external-addresses.js';
 
 /** What the ETag of a load balancer covers, in the contract's order. */
@@ -46,7 +46,7 @@ export class LoadBalancersService {
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
-    @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
+    @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
   ) {}
 
   async list(caller: Caller, network: string): Promise<NetworkLoadBalancer[]> {
@@ -72,7 +72,7 @@ export class LoadBalancersService {
     post: NetworkLoadBalancersPost,
   ): Promise<{ readonly project: string; readonly address: string }> {
     await this.store.read((view) => this.network(view, caller, name));
-    return this.reconciler.change('Failed creating load balancer', () =>
+    const commit = (): Promise<{ readonly project: string; readonly address: string }> =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
         const listen = parseIp(post.listen_address);
@@ -87,8 +87,8 @@ export class LoadBalancersService {
         insertLoadBalancer(tx, network.id, address, post);
         tx.emit(eventOf(caller, 'created', network, address));
         return Promise.resolve({ project: network.project, address });
-      }),
-    );
+      });
+    return this.rollout.change(caller, 'Failed creating load balancer', commit, ({ address }) => this.deleteRow(caller, name, address));
   }
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
@@ -99,7 +99,7 @@ export class LoadBalancersService {
     change: (current: NetworkLoadBalancer) => NetworkLoadBalancerPut,
   ): Promise<void> {
     await this.store.read((view) => this.network(view, caller, name));
-    await this.reconciler.change('Failed updating load balancer', () =>
+    await this.rollout.change(caller, 'Failed updating load balancer', () =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
         const balancer = find(tx, network, address);
@@ -116,15 +116,17 @@ export class LoadBalancersService {
 
   async remove(caller: Caller, name: string, address: string): Promise<void> {
     await this.store.read((view) => this.network(view, caller, name));
-    await this.reconciler.change('Failed deleting load balancer', () =>
-      this.store.transaction((tx) => {
-        const network = this.network(tx, caller, name);
-        const balancer = find(tx, network, address);
-        deleteLoadBalancer(tx, balancer.id);
-        tx.emit(eventOf(caller, 'deleted', network, balancer.listenAddress));
-        return Promise.resolve();
-      }),
-    );
+    await this.rollout.change(caller, 'Failed deleting load balancer', () => this.deleteRow(caller, name, address));
+  }
+
+  private deleteRow(caller: Caller, name: string, address: string): Promise<void> {
+    return this.store.transaction((tx) => {
+      const network = this.network(tx, caller, name);
+      const balancer = find(tx, network, address);
+      deleteLoadBalancer(tx, balancer.id);
+      tx.emit(eventOf(caller, 'deleted', network, balancer.listenAddress));
+      return Promise.resolve();
+    });
   }
 
   /** @throws Fault `invalid` for networks of other types */

@@ -26,7 +26,7 @@ import { transitName, transitOf } from '../integrations/transit-switches.js';
 import { integrationAllowed, loadNetwork } from '../network-access.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { networkEvent } from '../network-events.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
+import { NetworkRollout } from '../network-rollout.js';
 
 /** What the ETag of a peer covers, in the contract's order. */
 export const networkPeerEtag = ({ name, description, config }: NetworkPeer): unknown => [name, description, sorted(config)];
@@ -38,7 +38,7 @@ export class NetworkPeersService {
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
-    @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
+    @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
   ) {}
 
   async list(caller: Caller, name: string): Promise<NetworkPeer[]> {
@@ -59,7 +59,7 @@ export class NetworkPeersService {
   async create(caller: Caller, name: string, post: NetworkPeersPost): Promise<{ readonly project: string }> {
     await this.store.read((view) => this.network(view, caller, name));
     if (post.type === 'remote') return this.createRemote(caller, name, post);
-    return this.reconciler.change('Failed creating peer', () =>
+    return this.rollout.change(caller, 'Failed creating peer', () =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
         const [targetProject, targetNetwork] = [post.target_project || network.project, post.target_network ?? ''];
@@ -91,7 +91,7 @@ export class NetworkPeersService {
         throw new Fault('forbidden', "Project isn't allowed to use this network integration");
       return network;
     };
-    return this.reconciler.change('Failed creating peer', async () => {
+    return this.rollout.change(caller, 'Failed creating peer', async () => {
       const { asked, transit } = await this.store.read((view) => {
         const network = check(view);
         return { asked: network, transit: transitOf(getIntegration(view, integration), network, post.name) };
@@ -130,7 +130,7 @@ export class NetworkPeersService {
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
   async update(caller: Caller, name: string, peer: string, change: (current: NetworkPeer) => NetworkPeerPut): Promise<void> {
     await this.store.read((view) => this.network(view, caller, name));
-    await this.reconciler.change('Failed updating peer', () =>
+    await this.rollout.change(caller, 'Failed updating peer', () =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
         const found = find(tx, network, peer);
@@ -145,8 +145,9 @@ export class NetworkPeersService {
 
   async remove(caller: Caller, name: string, peer: string): Promise<void> {
     await this.store.read((view) => this.network(view, caller, name));
-    const transit = await this.reconciler.change('Failed deleting peer', () =>
-      this.store.transaction((tx) => {
+    let transit: OvnTransit | undefined;
+    const commit = async (): Promise<void> => {
+      transit = await this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
         const found = find(tx, network, peer);
         if (usersOf(tx, network, peer).length > 0) throw invalid('Cannot delete a peer that is in use');
@@ -156,10 +157,14 @@ export class NetworkPeersService {
         return Promise.resolve(
           targetIntegration === '' ? undefined : transitOf(getIntegration(tx, targetIntegration), network, found.name),
         );
-      }),
-    );
-    // The network has left it by now.
-    if (transit !== undefined) await this.leave(transit, `Peer ${quote(peer)} is deleted`);
+      });
+    };
+    try {
+      await this.rollout.change(caller, 'Failed deleting peer', commit);
+    } finally {
+      // The row is gone even if a member could not apply that, so no later request would free the place.
+      if (transit !== undefined) await this.leave(transit, `Peer ${quote(peer)} is deleted`);
+    }
   }
 
   /** @throws Fault `invalid` for networks of other types */
