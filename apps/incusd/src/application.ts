@@ -1,4 +1,4 @@
-import type { RequestListener } from 'node:http';
+import type { IncomingMessage, RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { AuditTrail } from './audit/audit-trail.js';
 import { AuditJournal } from './audit/journal.js';
@@ -8,6 +8,7 @@ import { DaemonModule, type Foundation } from './daemon.module.js';
 import { EventHub } from './events/event-hub.js';
 import { eventsRoute } from './events/events.upgrade.js';
 import type { ServerConfig } from './http/cross-site.js';
+import { FullDiskRequests } from './http/full-disk-requests.js';
 import { Logins } from './identity/logins.js';
 import type { Handlers } from './http/listeners.js';
 import { isTrustedProxy } from './http/proxy-protocol.js';
@@ -24,7 +25,7 @@ import { ServerService } from './server/server.service.js';
 /** What is there before the application: the member's files, its identity and the open database. */
 export type Base = Pick<
   Foundation,
-  'settings' | 'log' | 'store' | 'local' | 'lifecycle' | 'certificate' | 'identity' | 'logs' | 'memberName' | 'thisMember'
+  'settings' | 'log' | 'store' | 'local' | 'lifecycle' | 'certificate' | 'identity' | 'logs' | 'memberName' | 'thisMember' | 'reserve'
 >;
 
 export interface Application extends Pick<Foundation, 'events' | 'peers'> {
@@ -62,8 +63,10 @@ export async function createApplication(base: Base): Promise<Application> {
   const measured = (): DaemonMetrics => http.nest.get(DaemonMetrics);
   const onAnswer = (answer: Answered): void => measured().noteAnswer(answer);
   const module = DaemonModule.of({ ...base, events, upgrades, peers, trust, logins, auditor });
+  const fullDisk = new FullDiskRequests(store, base.reserve, (id) => (operations().has(id) ? operations().get(id).done : undefined));
   const http: HttpApp = await createHttpApp({
-    ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer },
+    ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk },
+    memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
     credentials: logins,
   });
   const routing = (request: never, response: never): void => {
@@ -73,7 +76,8 @@ export async function createApplication(base: Base): Promise<Application> {
   const handlers = {
     request: routing,
     isTrustedProxy: (address: string) => isTrustedProxy(config, address),
-    upgrade: (request: never, socket: never, head: never) => void upgrades.dispatch(request, socket, head, routing as RequestListener),
+    upgrade: (request: IncomingMessage, socket: never, head: never) =>
+      void fullDisk.serveUpgrade(request.url ?? '', () => upgrades.dispatch(request, socket, head, routing as RequestListener)),
   };
   return { events, peers, http, handlers: handlers as never, config, router, failureDetector };
 }

@@ -31,6 +31,7 @@ import { OperationsModule } from './operations/operations.module.js';
 import { ProfilesModule } from './profiles/profiles.module.js';
 import { ProjectsModule } from './projects/projects.module.js';
 import { MemberIdentity, ServerCertificate, type ShownCertificate } from './member/certificate.js';
+import { type DiskReserve, DiskReserveOf } from './member/disk-reserve.js';
 import { type MemberName, MemberNameOf } from './member/member-name.js';
 import { ResourcesModule } from './server/resources.module.js';
 import { ServerModule } from './server/server.module.js';
@@ -60,6 +61,7 @@ export interface Foundation {
   readonly trust: TrustStore;
   readonly logins: Logins;
   readonly auditor: AuditTrail;
+  readonly reserve: DiskReserve;
 }
 
 @Module({})
@@ -82,6 +84,7 @@ export class FoundationModule {
       { provide: TrustStore.token, useValue: foundation.trust },
       { provide: LoginsOf.token, useValue: foundation.logins },
       { provide: AuditTrailOf.token, useValue: foundation.auditor },
+      { provide: DiskReserveOf.token, useValue: foundation.reserve },
     ];
     return { module: FoundationModule, global: true, providers, exports: providers };
   }

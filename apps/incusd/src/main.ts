@@ -25,6 +25,7 @@ import { PeerEvents } from './cluster/peer-events.js';
 import { RaftNodesMirror } from './cluster/raft-nodes-mirror.js';
 import { refuseGivenUpLog, renewLog } from './cluster/renewed-log.js';
 import { RolesReconciler } from './cluster/roles.reconciler.js';
+import { DiskReserve } from './member/disk-reserve.js';
 import { ThisMember } from './member/this-member.js';
 import { createStateTree } from './config/state-tree.js';
 import { EarlyAnswers } from './http/early-answers.js';
@@ -108,7 +109,9 @@ async function runDaemon(given: Flags): Promise<void> {
   if (!settings.fake) await openBroker(settings, log);
   const { paths } = settings;
   const identity = await loadOrCreateCertificate({ certificate: paths.serverCertificate, key: paths.serverKey }, settings.hostName);
-  const local = LocalStore.open(settings.paths.localDatabase, Date.now());
+  const reserve = new DiskReserve(paths, log);
+  reserve.prepare();
+  const local = await reserve.opening(() => LocalStore.open(paths.localDatabase, Date.now()));
   // It may have to wait for others, to answer or to be upgraded, and nothing runs yet that would have to be stopped.
   const leave = (): void => process.exit(0);
   lifecycle.stopping.addEventListener('abort', leave);
@@ -133,11 +136,13 @@ async function runDaemon(given: Flags): Promise<void> {
     const { cluster } = opened.identity;
     return Store.open({ path: paths.database, log: opened.log, cluster, nowMs: Date.now(), location: memberName, ...told(lifecycle, log) });
   };
-  const store = await openStore().catch(async (error: unknown) => {
+  const store = await reserve.opening(openStore).catch(async (error: unknown) => {
     await renewLog(error, { local, paths, identity, logs, log });
     return openStore();
   });
   lifecycle.stopping.removeEventListener('abort', leave);
+  // Only a daemon that serves can stop the instance that filled its disk.
+  const endReserveUse = reserve.use(store);
   const thisMember = new ThisMember(store, () => store.log.status().self);
   lifecycle.objection = () => dismissal(store.log.status());
   const dismissalWatch = new DismissalWatch(store, log);
@@ -146,7 +151,7 @@ async function runDaemon(given: Flags): Promise<void> {
   addressBook.start();
   const afterMaintenance = new AfterMaintenance(store, local, log);
   afterMaintenance.start();
-  const base = { settings, log, store, local, lifecycle, certificate, identity, logs, memberName, thisMember };
+  const base = { settings, log, store, local, lifecycle, certificate, identity, logs, memberName, thisMember, reserve };
   const { http, handlers, events, peers, router, failureDetector, config } = await createApplication(base);
   failureDetector.start(() => store.log);
   const numberOf = (key: 'cluster.max_voters' | 'cluster.max_standby'): number => Number(config().text(key));
@@ -166,6 +171,7 @@ async function runDaemon(given: Flags): Promise<void> {
   const peerEvents = new PeerEvents(store, events, peers, log);
   peerEvents.start();
   store.readPatienceMs = 0;
+  endReserveUse();
   const idleHeap = new IdleHeap();
   http.nest.get(DaemonMetrics).onWork(() => idleHeap.noteWork());
   // A start is work, too.

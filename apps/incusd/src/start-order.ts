@@ -44,6 +44,7 @@ import { OverlayReconciler } from './networks/ovn/overlay.reconciler.js';
 import { NetworksReconciler } from './networks/networks.reconciler.js';
 import { operationWebsocketRoute } from './operations/operations.upgrade.js';
 import { OperationsService } from './operations/operations.service.js';
+import { DiskWatch } from './server/disk-watch.js';
 import { HttpsListener } from './server/https-listener.js';
 import { ServerService } from './server/server.service.js';
 import { DaemonStorageService } from './storage/daemon-storage.service.js';
@@ -128,6 +129,7 @@ export async function startFeatures(nest: INestApplication, handlers: Handlers):
   nest.get(RebalanceScheduler).start();
   await nest.get(HostWarnings).start();
   nest.get(WarningsService).start();
+  nest.get(DiskWatch).start();
   const lifecycle = nest.get<Lifecycle>(LifecycleOf.token);
   const started = lifecycle.autostarts(recovery.autostart(lifecycle.stopping));
   void started.catch((error: unknown) => log.error({ err: error }, 'could not start instances automatically'));
@@ -177,6 +179,7 @@ export async function stopFeatures(features: Features, request: StopRequest, dra
   await nest.get(BackupSweeper).stop();
   await nest.get(PoolsReconciler).stop();
   await nest.get(PoolMounts).stop();
+  await nest.get(DiskWatch).stop();
   await nest.get(WarningsService).stop();
   await nest.get(OpenFgaTuples).stop();
   await nest.get(AuditWebhook).stop();

@@ -77,6 +77,10 @@ export class AdverseLog implements ReplicatedLog {
     return this.inner.setPeers();
   }
 
+  acceptWhileFull(isAccepting: boolean): void {
+    this.inner.acceptWhileFull(isAccepting);
+  }
+
   noteRoom(isThere: boolean): void {
     this.inner.noteRoom(isThere);
   }

@@ -1,6 +1,6 @@
 import { Catch, HttpException, type ArgumentsHost, type ExceptionFilter } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { Fault, type FaultKind, publicMessageOf } from '@incus/base/fault.js';
+import { Fault, type FaultKind, publicMessageOn } from '@incus/base/fault.js';
 import { InvariantError } from '@incus/base/invariant.js';
 import { errorEnvelope } from '@incus/api/envelope.js';
 import type { Log } from '../log.js';
@@ -27,13 +27,13 @@ interface Answer {
   readonly message: string;
 }
 
-/** What a client is told about anything thrown. */
-export function answerFor(error: unknown): Answer {
-  if (error instanceof Fault) return { status: HTTP_STATUS[error.kind], message: error.message };
+/** What a client is told about anything thrown. @param member The name of this server, if it is clustered. */
+export function answerFor(error: unknown, member?: string): Answer {
+  if (error instanceof Fault) return { status: HTTP_STATUS[error.kind], message: publicMessageOn(member, error) };
   if (error instanceof HttpException) return { status: error.getStatus(), message: error.message };
   const status = (error as { statusCode?: unknown } | null)?.statusCode;
   if (typeof status === 'number' && status >= 400 && status < 500) return { status, message: (error as Error).message };
-  return { status: 500, message: publicMessageOf(error) };
+  return { status: 500, message: publicMessageOn(member, error) };
 }
 
 const HTML: Readonly<Record<string, string>> = { '<': '\\u003c', '>': '\\u003e', '&': '\\u0026' };
@@ -56,12 +56,18 @@ const withoutSecrets = (url: string): string => url.replaceAll(/\b(access_token|
 /** Turns whatever a request threw into the error envelope, and logs once what was not expected. */
 @Catch()
 export class FaultFilter implements ExceptionFilter {
-  constructor(private readonly log: Log) {}
+  /** @param member The name of this server, if it is clustered. */
+  constructor(
+    private readonly log: Log,
+    private readonly member: () => string | undefined = () => undefined,
+  ) {}
 
   catch(error: unknown, host: ArgumentsHost): void {
-    const reply = host.switchToHttp().getResponse<FastifyReply>();
-    const request = host.switchToHttp().getRequest<FastifyRequest>();
-    const answer = answerFor(error);
+    this.answer(error, host.switchToHttp().getRequest<FastifyRequest>(), host.switchToHttp().getResponse<FastifyReply>());
+  }
+
+  answer(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
+    const answer = answerFor(error, this.member());
     // What cannot be answered now (no majority, still starting) is told to who asked, at every try.
     const isExpected = answer.status === 501 || (error instanceof Fault && error.kind === 'unavailable');
     if (answer.status >= 500 && !isExpected)

@@ -17,6 +17,7 @@ import type { Log } from '../log.js';
 import { receiveJson } from './body.js';
 import { corsHeaders, refuseOtherSites, type ServerConfig } from './cross-site.js';
 import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js';
+import type { FullDiskRequests } from './full-disk-requests.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
@@ -32,16 +33,16 @@ class ReplyAdapter extends FastifyAdapter {
   constructor(
     options: object,
     private readonly upgrades: Upgrades | undefined,
+    private readonly faults: FaultFilter,
   ) {
     super(options as never);
   }
 
   /** Failures before a controller is reached: unreadable bodies, refused callers. */
   override setErrorHandler(..._handler: Parameters<FastifyAdapter['setErrorHandler']>): ReturnType<FastifyAdapter['setErrorHandler']> {
-    return this.getInstance().setErrorHandler((error, _request, reply) => {
-      const answer = answerFor(error);
-      sendError(reply as unknown as FastifyReply, answer.status, answer.message);
-    });
+    return this.getInstance().setErrorHandler((error, request, reply) =>
+      this.faults.answer(error, request as unknown as FastifyRequest, reply as unknown as FastifyReply),
+    );
   }
 
   override setNotFoundHandler(
@@ -82,6 +83,9 @@ export interface HttpOptions {
   /** Says which pages of other origins may ask; without it none may. */
   readonly config?: ServerConfig;
   readonly auditor?: Auditor;
+  /** The name of this server, if it is clustered. */
+  readonly memberName?: () => string | undefined;
+  readonly fullDisk?: FullDiskRequests;
   /** Told of every answer. */
   readonly onAnswer?: (answer: Answered) => void;
 }
@@ -96,6 +100,7 @@ export interface Answered {
 
 /** One application; any number of listeners feed it through `fastify.routing`. */
 export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
+  const faults = new FaultFilter(options.log, options.memberName);
   const adapter = new ReplyAdapter(
     {
       exposeHeadRoutes: false,
@@ -109,9 +114,10 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
       },
     },
     options.upgrades,
+    faults,
   );
   const nest = await NestFactory.create(options.module, adapter, { bodyParser: false, logger: false, abortOnError: false });
-  nest.useGlobalFilters(new FaultFilter(options.log));
+  nest.useGlobalFilters(faults);
   const fastify = adapter.getInstance() as unknown as FastifyInstance;
   acceptBodies(fastify);
   fastify.decorateRequest('caller', null as never);
@@ -132,7 +138,8 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     return passOn(options.router, node, request, reply);
   });
   fastify.addHook('onRequest', acceptStale);
-  const { onAnswer, auditor } = options;
+  const { onAnswer, auditor, fullDisk } = options;
+  if (fullDisk !== undefined) fastify.addHook('preHandler', (request, reply, done) => fullDisk.serve(request, reply, done));
   fastify.addHook('onResponse', async (request, reply) => {
     auditor?.ended(request, reply);
     const route = request.is404 ? 'none' : (request.routeOptions.url ?? 'none');

@@ -6,6 +6,7 @@ import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { poolsByMember } from '@incus/db/repositories/storage-pools.repository.js';
+import { membersWarning } from '@incus/db/repositories/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -27,6 +28,7 @@ export class PlacementFacts {
   candidates(view: View): Candidate[] {
     const counts = countInstancesByMember(view);
     const pools = poolsByMember(view);
+    const full = membersWarning(view, 'diskFull');
     const networks = new Map<string, Set<string>>();
     for (const { project, name, members } of listNetworks(view, this.thisMember.name, undefined)) {
       for (const member of members) {
@@ -36,7 +38,7 @@ export class PlacementFacts {
     }
     return listNodes(view).map((node) => ({
       name: node.name,
-      unavailable: this.unavailability(node),
+      unavailable: this.unavailability(node, full),
       scheduler: node.config['scheduler.instance'] ?? 'all',
       groups: node.groups,
       architectures: supportedArchitectures(architectureOf(node.arch)).map(architectureId),
@@ -66,9 +68,10 @@ export class PlacementFacts {
     };
   }
 
-  private unavailability(node: NodeRecord): string | undefined {
+  private unavailability(node: NodeRecord, full: ReadonlySet<number>): string | undefined {
     if (node.state === 'pending') return 'is still joining';
     if (node.state !== 'created') return `is ${node.state}`;
-    return this.peers.isReachable(node) ? undefined : 'cannot be reached';
+    if (!this.peers.isReachable(node)) return 'cannot be reached';
+    return full.has(node.id) || this.peers.isFull(node) ? 'has a full disk' : undefined;
   }
 }

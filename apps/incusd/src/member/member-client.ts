@@ -44,12 +44,14 @@ export class MemberClient {
    * @param address `host:port`, IPv6 in brackets.
    * @param shown PEM of the certificate that the other shows, the cluster's; or the fingerprints that may be its.
    * @param liveness Of a member whose heartbeats are heard here.
+   * @param whom The subject of errors about it.
    */
   constructor(
     private readonly address: string,
     shown: string | (() => readonly string[]),
     identity: ServerCertificate,
     private readonly liveness?: Liveness,
+    private readonly whom = `The server at ${address}`,
   ) {
     const only = typeof shown === 'string' ? [fingerprintOfDer(new X509Certificate(shown).raw)] : [];
     this.accepted = typeof shown === 'string' ? () => only : shown;
@@ -108,7 +110,7 @@ export class MemberClient {
       const fail = (cause: Error): void => {
         socket.on('error', () => undefined);
         socket.terminate();
-        reject(cause instanceof Fault ? cause : new Fault('unavailable', `Cannot reach ${this.address}: ${cause.message}`, {}, { cause }));
+        reject(unanswered(this.whom, true, false, cause));
       };
       socket.once('error', fail);
       socket.once('upgrade', (response) => {
@@ -170,7 +172,7 @@ export class MemberClient {
     const text = body === undefined ? undefined : JSON.stringify(body);
     const sent = this.request(method, path, { ...headers, ...(text === undefined ? {} : { 'content-type': 'application/json' }) });
     const mayHaveArrived = arrivalOf(sent);
-    const failure = (cause: unknown): Fault => unanswered(`The server at ${this.address}`, isRepeatable, mayHaveArrived(), cause);
+    const failure = (cause: unknown): Fault => unanswered(this.whom, isRepeatable, mayHaveArrived(), cause);
     const answered = new Promise<IncomingMessage>((resolve, reject) => {
       sent.on('error', (cause) => reject(failure(cause)));
       sent.once('response', resolve);

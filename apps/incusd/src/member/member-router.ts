@@ -115,7 +115,7 @@ export class MemberRouter {
   }
 
   /** A client for another member's API. It is the router's: not to be closed. */
-  clientOf(node: Pick<NodeRecord, 'address' | 'identity'>): MemberClient {
+  clientOf(node: Pick<NodeRecord, 'name' | 'address' | 'identity'>): MemberClient {
     if (this.shownTo !== this.shown.fingerprint) {
       for (const client of this.clients.values()) client.close();
       this.clients.clear();
@@ -123,10 +123,16 @@ export class MemberRouter {
     }
     const member = node.identity?.member ?? '';
     // Another machine may have been given the address of one that was removed.
-    const key = `${node.address} ${member}`;
+    const key = `${node.address} ${member} ${node.name}`;
     const known = this.clients.get(key);
     if (known !== undefined) return known;
-    const client = new MemberClient(node.address, () => this.shown.accepted, this.identity, this.failureDetector.livenessOf(member));
+    const client = new MemberClient(
+      node.address,
+      () => this.shown.accepted,
+      this.identity,
+      this.failureDetector.livenessOf(member),
+      nameOf(node),
+    );
     this.clients.set(key, client);
     return client;
   }
@@ -235,7 +241,7 @@ const asciiJson = (value: object): string =>
 const isBodyOpen = ({ headers, readableDidRead }: IncomingMessage): boolean =>
   !readableDidRead && headers['content-length'] === undefined && headers['content-type'] === 'application/json';
 
-const nameOf = (node: NodeRecord): string => `Cluster member "${node.name}"`;
+const nameOf = (node: Pick<NodeRecord, 'name'>): string => `Cluster member "${node.name}"`;
 
 function headOf(answer: IncomingMessage): string {
   const lines = [`HTTP/1.1 ${answer.statusCode ?? 502} ${answer.statusMessage ?? ''}`];

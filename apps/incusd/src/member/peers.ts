@@ -66,6 +66,11 @@ export class Peers {
     return this.store.log.status().members.some((one) => one.id === member && one.reachable);
   }
 
+  /** Its database found no space on its disk. */
+  isFull(node: NodeRecord): boolean {
+    return this.store.log.status().members.some((one) => one.id === node.identity?.member && one.isFull === true);
+  }
+
   /** See `FailureDetector`, as the following. @param member Its id in the log. */
   silentMs(member: string): number {
     return this.failureDetector.silentMs(member);

@@ -3,7 +3,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { port } from '../port.js';
 
 /** What a server that is in no cluster is called. */
-const ALONE = 'none';
+export const ALONE = 'none';
 /** Its row, which the first member of a cluster takes over. */
 const ALONE_ID = 1;
 /** No row has it: whatever is asked for by it is nobody's. */

@@ -1,10 +1,11 @@
 import type { WebSocket } from 'ws';
-import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { Fault, publicMessageOn } from '@incus/base/fault.js';
 import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/operation.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { ownerNameOf } from '../access/operation-rights.js';
+import { ALONE } from '../member/this-member.js';
 
 export type OperationClass = 'task' | 'websocket' | 'token';
 
@@ -208,7 +209,7 @@ export class Operation {
       resources: sortedByKey(Object.fromEntries(Object.entries(spec.resources ?? {}).map(([kind, urls]) => [kind, [...urls]]))),
       metadata: sortedByKey(this.metadataNow),
       may_cancel: this.mayCancel,
-      err: this.error === undefined ? '' : publicMessageOf(this.error),
+      err: this.error === undefined ? '' : publicMessageOn(this.location === ALONE ? undefined : this.location, this.error),
       location: this.location,
     };
   }

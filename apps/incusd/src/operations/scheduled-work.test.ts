@@ -54,7 +54,7 @@ test('what fails is logged once, by name, and does not stop the others', async (
   expect(lines).toHaveLength(1);
   const { level, description, err } = JSON.parse(lines[0] ?? '') as { level: number; description: string; err: { message: string } };
   expect([level, description]).toEqual([50, 'Cleaning up']);
-  expect(err.message).toContain('default/a: Instance is busy\ndefault/b: Internal error');
+  expect(err.message).toContain('default/a: Instance is busy\ndefault/b: Unexpected ');
   expect(err.message).toContain('no such table');
 });
 

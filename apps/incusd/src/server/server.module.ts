@@ -12,11 +12,13 @@ import { InternalController } from './internal.controller.js';
 import { ServerController } from './server.controller.js';
 import { ServerService } from './server.service.js';
 import { SqlService } from './sql.service.js';
+import { DiskWatch } from './disk-watch.js';
 
 @Module({
   imports: [DriversModule, NetworksModule],
   controllers: [ServerController, InternalController],
   providers: [
+    DiskWatch,
     ServerService,
     HttpsListener,
     SyslogListener,

@@ -136,6 +136,9 @@ export class MemoryLog implements ReplicatedLog {
     this.checkOpen();
   }
 
+  /** This log has no disk, and never refuses a proposal for lack of space. */
+  acceptWhileFull(_isAccepting: boolean): void {}
+
   noteRoom(isThere: boolean): void {
     this.lacksRoom = !isThere;
     for (const listener of this.listeners) listener(this.status());

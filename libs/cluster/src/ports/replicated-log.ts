@@ -128,6 +128,8 @@ export interface ReplicatedLog {
   setPeers(peers: readonly LogPeer[], former?: readonly LogFormerPeer[]): Promise<void>;
   /** The state machine finds no room on its disk, or has some again: members show it as full, as they do when the log finds none. */
   noteRoom(isThere: boolean): void;
+  /** While set, proposals are taken although the disk is full: the caller makes room for them as needed. */
+  acceptWhileFull(isAccepting: boolean): void;
   /** Measurements since the start, for the metrics endpoint. */
   measurements(): Promise<LogMeasurements>;
   /** Stops handing over and waits for what is being written. */

@@ -186,6 +186,10 @@ export class RaftLog implements ReplicatedLog {
     if (this.failure === undefined && this.closing === undefined) this.outbox.push({ kind: 'room', isThere });
   }
 
+  acceptWhileFull(isAccepting: boolean): void {
+    if (this.failure === undefined && this.closing === undefined) this.outbox.push({ kind: 'while-full', isAccepting });
+  }
+
   async measurements(): Promise<LogMeasurements> {
     await this.whenStarted();
     const measured = await this.calls.ask((id) => this.outbox.push({ kind: 'measure', id }));

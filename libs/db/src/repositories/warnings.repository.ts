@@ -240,6 +240,12 @@ export function countNewWarnings(view: View, nodeId: number): number {
   return view.get<{ count: number }>(sql, statusCode('new'), nodeId, nodeId)?.count ?? 0;
 }
 
+/** Ids of the members that have an unresolved warning of one kind. */
+export function membersWarning(view: View, kind: WarningKind): Set<number> {
+  const sql = 'SELECT node_id FROM warnings WHERE type_code = ? AND status <> ? AND node_id IS NOT NULL ORDER BY id';
+  return new Set(view.all<{ node_id: number }>(sql, WARNING_TYPES[kind].code, statusCode('resolved')).map((row) => row.node_id));
+}
+
 /** UUIDs of those that are not over yet. */
 export function openWarnings(view: View, wanted: Resolved): string[] {
   const { nodeId, kind, entity, before } = wanted;

@@ -1,5 +1,5 @@
 import Database from 'better-sqlite3';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
 import { StatementCache } from './statement-cache.js';
 
 export type SqlValue = string | number | bigint | Buffer | null;
@@ -94,7 +94,7 @@ export const isDamage = (error: unknown): boolean => /^SQLITE_(CORRUPT|NOTADB)/.
 /** A full disk, in words for whoever wanted to change something; anything else as it is. */
 export const noRoomOr = (error: unknown): unknown =>
   sqliteCode(error) === 'SQLITE_FULL'
-    ? new Fault('unavailable', "The disk that holds this member's database is full", {}, { cause: error })
+    ? new Fault('unavailable', "The disk that holds this member's database is full", ON_THIS_HOST, { cause: error })
     : error;
 
 /** SQLite's name for what went wrong. By its look: the class is of the realm that loaded the native module first. */

@@ -71,12 +71,15 @@ test('who waits long because many change one row does not fail when the majority
   expect(await one.read((view) => view.get("SELECT value FROM config WHERE key = 'user.n'"))).toEqual({ value: 'x'.repeat(count) });
 });
 
-test('a member whose disk is full says so, and takes no changes that it could not apply', async () => {
+test('a member whose disk is full says so, and takes changes only while the caller makes room', async () => {
   await replicas.enroll(['alpha', 'beta', 'gamma']);
   replicas.logOf(0).noteRoom(false);
   const message = "The cluster cannot make changes now: the disk that holds this member's database is full";
-  await expect(append(one, 'x')).rejects.toMatchObject({ kind: 'unavailable', message });
-  replicas.logOf(0).noteRoom(true);
+  await expect(append(one, 'x')).rejects.toMatchObject({ kind: 'unavailable', message: expect.stringContaining(message) });
+  one.acceptWhileFull(true);
   await append(one, 'y');
+  one.acceptWhileFull(false);
+  await expect(append(one, 'x')).rejects.toThrow(message);
+  replicas.logOf(0).noteRoom(true);
   expect(await one.read((view) => view.get("SELECT value FROM config WHERE key = 'user.n'"))).toEqual({ value: 'y' });
 });

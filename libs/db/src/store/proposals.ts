@@ -1,4 +1,4 @@
-import { Fault } from '@incus/base/fault.js';
+import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
 import type { LogStatus, ProposalFate, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import { tooLarge } from './write-set.js';
 
@@ -40,6 +40,8 @@ export class Proposals {
   private readonly open = new Map<string, Proposal>();
   /** When a majority was there last, as far as anybody looked. */
   private majorityAtMs = Number.NEGATIVE_INFINITY;
+  /** See `Store.acceptWhileFull`. */
+  acceptsWhileFull = false;
 
   constructor(
     private readonly log: () => ReplicatedLog,
@@ -129,7 +131,7 @@ export class Proposals {
    */
   private endOf(calledMs: number, latestMs: number): number {
     const { totalMs } = this.patience;
-    if (canAgree(this.log().status())) {
+    if (canAgree(this.log().status(), this.acceptsWhileFull)) {
       this.majorityAtMs = performance.now();
       return latestMs;
     }
@@ -139,7 +141,7 @@ export class Proposals {
   /** It could be proposed, but not applied here, so the caller would wait in vain. */
   private get hasNoRoom(): boolean {
     const status = this.log().status();
-    return isFull(status, status.self);
+    return !this.acceptsWhileFull && isFull(status, status.self);
   }
 
   private async propose(command: Uint8Array): Promise<ProposalFate> {
@@ -152,10 +154,11 @@ export class Proposals {
   }
 
   private givenUp(isMaybeInLog: boolean): Fault {
-    const why = whyUnavailable(this.log().status(), this.nameOf);
+    const status = this.log().status();
+    const why = whyUnavailable(status, this.nameOf);
     return isMaybeInLog
-      ? new Fault('unknown-outcome', `It is not known whether the change took effect: ${why}`)
-      : new Fault('unavailable', `The cluster cannot make changes now: ${why}`);
+      ? new Fault('unknown-outcome', `It is not known whether the change took effect: ${why}`, detailOf(status))
+      : new Fault('unavailable', `The cluster cannot make changes now: ${why}`, detailOf(status));
   }
 }
 
@@ -178,14 +181,20 @@ export function hasMajority(status: LogStatus): boolean {
 }
 
 /** Whether waiting for a leader can help: not where too many are missing, and not on a member that has no room for what they agree on. */
-export const canAgree = (status: LogStatus): boolean => hasMajority(status) && !isFull(status, status.self);
+export const canAgree = (status: LogStatus, isRoomMade = false): boolean =>
+  hasMajority(status) && (isRoomMade || !isFull(status, status.self));
 
-const isFull = (status: LogStatus, id: string): boolean => status.members.some((member) => member.id === id && member.isFull === true);
+export const isFull = (status: LogStatus, id: string): boolean =>
+  status.members.some((member) => member.id === id && member.isFull === true);
+
+/** For a Fault with the text of {@link whyUnavailable}: a client that asked another member is told which one is full. */
+export const detailOf = (status: LogStatus): Fault['detail'] => (isFull(status, status.self) ? ON_THIS_HOST : {});
 
 /** In an operator's words: who is missing, or has no room. */
 export function whyUnavailable(status: LogStatus, nameOf: (member: string) => string): string {
   if (status.role === 'stopped') return 'this member is not part of the cluster any more';
-  if (isFull(status, status.self)) return "the disk that holds this member's database is full";
+  if (isFull(status, status.self))
+    return "the disk that holds this member's database is full. Stop the instance that fills it, then delete what you can spare";
   const voters = status.members.filter((member) => member.kind === 'voter');
   const full = voters.filter((member) => member.isFull === true).map((member) => nameOf(member.id));
   if (full.length > 0 && hasMajority(status)) return `the disk that holds the database is full on ${full.join(', ')}`;

@@ -104,26 +104,40 @@ export class Replica {
   }
 
   private async closeWriter(): Promise<void> {
-    this.checkpoint();
+    try {
+      this.checkpoint();
+    } catch (error) {
+      // The write-ahead log stays beside the file: the next start reads both, and a replacement deletes both.
+      if (sqliteCode(error) !== 'SQLITE_FULL') throw error;
+    }
     await this.dataSource.destroy();
   }
 
+  /** Copies a snapshot beside this replica, for {@link replacedBy}. @returns False when the disk is full. */
+  async receive(snapshot: string): Promise<boolean> {
+    refuseNewer(snapshot, this.rules);
+    try {
+      await copyFile(snapshot, incoming(this.path));
+      await syncFile(incoming(this.path));
+      return true;
+    } catch (error) {
+      if (!['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      await rm(incoming(this.path), { force: true });
+      return false;
+    }
+  }
+
   /**
-   * Closes this replica and gives the one that is made from a snapshot file, or the empty one. Reads go on meanwhile: the
+   * Closes this replica and gives the one that is made from the received snapshot, or the empty one. Reads go on meanwhile: the
    * old reader keeps the old file, which has no name any more, until the new replica is there.
    */
-  async replacedBy(snapshot: string | undefined, cluster: string): Promise<Replica> {
+  async replacedBy(hasSnapshot: boolean, cluster: string): Promise<Replica> {
     const { path } = this;
-    if (snapshot !== undefined) {
-      refuseNewer(snapshot, this.rules);
-      await copyFile(snapshot, incoming(path));
-      await syncFile(incoming(path));
-    }
     await this.closeWriter();
     // It was moved into the main file; one that stayed all the same would be played into the new one.
     for (const suffix of ['-wal', '-shm']) await rm(`${path}${suffix}`, { force: true });
-    if (snapshot === undefined) await rm(path, { force: true });
-    else await rename(incoming(path), path);
+    if (hasSnapshot) await rename(incoming(path), path);
+    else await rm(path, { force: true });
     await syncFile(dirname(path));
     const replaced = await Replica.open(path, this.rules, cluster);
     this.reader.close();

@@ -6,7 +6,7 @@ import { checkKnown, schemaVersion } from '../migrations/migrate.js';
 import type { Verdict } from './applier.js';
 import { Connection, isDamage, sqliteCode } from './connection.js';
 import { commitsAfter, judgedBefore } from './history.js';
-import { canAgree, PATIENCE, type Patience, Proposals, whyUnavailable } from './proposals.js';
+import { canAgree, detailOf, isFull, PATIENCE, type Patience, Proposals, whyUnavailable } from './proposals.js';
 import { Replica } from './replica.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import { memberName, upgradeSchema } from './schema-upgrade.js';
@@ -69,6 +69,8 @@ export class Store implements LogSink {
   /** The log is being closed to be exchanged: what it still hands over is not waited for. */
   private isLettingGo = false;
   private hasRoom = true;
+  /** How many reads wait for this replica to catch up. */
+  private waitingReads = 0;
   /** The replica was begun anew for another cluster, and shows only its past so far. */
   private isCatchingUp = false;
   /** What was here before: read until the replica has everything of the other cluster. */
@@ -140,6 +142,23 @@ export class Store implements LogSink {
     return this.engine;
   }
 
+  /** The log or the replica of this member found no space on its disk. */
+  get isFull(): boolean {
+    const status = this.engine.status();
+    return isFull(status, status.self);
+  }
+
+  /** A transaction or a read cannot end before this member has written something. */
+  get isWaiting(): boolean {
+    return this.running.size > 0 || this.waitingReads > 0;
+  }
+
+  /** While set, transactions and reads wait for space instead of failing at once. The caller frees some whenever {@link isWaiting}. */
+  acceptWhileFull(isAccepting: boolean): void {
+    this.proposals.acceptsWhileFull = isAccepting;
+    this.engine.acceptWhileFull(isAccepting);
+  }
+
   /** Resolves once this member has everything that was acknowledged before the call. @throws Fault `unavailable` when it takes too long. */
   async caughtUp(timeoutMs: number): Promise<void> {
     await this.exchange;
@@ -157,7 +176,8 @@ export class Store implements LogSink {
   /** As {@link barrier}: an election does not make the truth unknowable. */
   private async canBeAsked(): Promise<boolean> {
     try {
-      await this.barrier();
+      // A caller that accepts an old answer does not wait for space.
+      await this.confirmWhile(() => canAgree(this.engine.status()), this.electionMs);
       return true;
     } catch (error) {
       if (error instanceof Fault && error.kind === 'unavailable') return false;
@@ -165,21 +185,31 @@ export class Store implements LogSink {
     }
   }
 
-  private async barrierWithin(timeoutMs: number): Promise<void> {
+  private barrierWithin(timeoutMs: number): Promise<void> {
+    return this.counted(this.confirmWhile(() => true, timeoutMs));
+  }
+
+  /** An election is waited for; a majority that is not there may be gone for good. @throws Fault `unavailable` */
+  private barrier(): Promise<void> {
+    return this.counted(this.confirmWhile(() => canAgree(this.engine.status(), this.proposals.acceptsWhileFull), this.electionMs));
+  }
+
+  private async confirmWhile(isWorthWaiting: () => boolean, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     while (!(await this.confirm())) {
-      if (performance.now() > deadlineMs) throw this.unavailable();
+      if (!isWorthWaiting() || performance.now() > deadlineMs) throw this.unavailable();
       await pause(50);
     }
   }
 
-  /** An election is waited for; a majority that is not there may be gone for good. @throws Fault `unavailable` */
-  private async barrier(): Promise<void> {
-    const deadlineMs = performance.now() + (this.options.patience ?? PATIENCE).electionMs;
-    while (!(await this.confirm())) {
-      if (!canAgree(this.engine.status()) || performance.now() > deadlineMs) throw this.unavailable();
-      await pause(50);
-    }
+  private counted(read: Promise<void>): Promise<void> {
+    if (!this.proposals.acceptsWhileFull) return read;
+    this.waitingReads++;
+    return read.finally(() => this.waitingReads--);
+  }
+
+  private get electionMs(): number {
+    return (this.options.patience ?? PATIENCE).electionMs;
   }
 
   /**
@@ -214,7 +244,7 @@ export class Store implements LogSink {
       if (isAnother) {
         this.transactions.forgetIds();
         if (this.isCatchingUp) this.former ??= this.keepReading();
-        await this.replace(undefined, cluster);
+        await this.replace(false, cluster);
       }
       this.engine = await open();
       await this.engine.start(this);
@@ -349,12 +379,7 @@ export class Store implements LogSink {
   async apply(commands: readonly CommittedCommand[]): Promise<void> {
     for (let from = 0; from < commands.length; from += APPLY_BATCH) {
       const batch = commands.slice(from, from + APPLY_BATCH);
-      while (!(await this.turns.run(true, () => this.applyBatch(batch)))) {
-        this.noteRoom(false);
-        if (this.isClosed || this.isLettingGo) throw new Fault('unavailable', 'The database was closed while its disk was full');
-        await pause(ROOM_PAUSE_MS);
-      }
-      this.noteRoom(true);
+      await this.untilItFits(() => this.turns.run(true, () => this.applyBatch(batch)));
     }
   }
 
@@ -362,12 +387,13 @@ export class Store implements LogSink {
     return this.replica.snapshotTo(path);
   }
 
-  installSnapshot(path: string): Promise<void> {
-    return this.replace(path);
+  async installSnapshot(path: string): Promise<void> {
+    await this.untilItFits(() => this.replica.receive(path));
+    await this.replace(true);
   }
 
   reset(): Promise<void> {
-    return this.replace(undefined);
+    return this.replace(false);
   }
 
   leaderChanged(): void {
@@ -375,6 +401,16 @@ export class Store implements LogSink {
   }
 
   // --- the replica -------------------------------------------------------------------------------------------------------------
+
+  /** @param write Resolves to false when the disk is full. */
+  private async untilItFits(write: () => Promise<boolean>): Promise<void> {
+    while (!(await write())) {
+      this.noteRoom(false);
+      if (this.isClosed || this.isLettingGo) throw new Fault('unavailable', 'The database was closed while its disk was full');
+      await pause(ROOM_PAUSE_MS);
+    }
+    this.noteRoom(true);
+  }
 
   private noteRoom(isThere: boolean): void {
     if (this.hasRoom === isThere) return;
@@ -432,10 +468,10 @@ export class Store implements LogSink {
     if (!this.isCatchingUp && this.subscribers.haveGaps && this.schema() >= this.newest) this.subscribers.tellGaps();
   }
 
-  private replace(snapshot: string | undefined, cluster = this.replica.cluster): Promise<void> {
+  private replace(hasSnapshot: boolean, cluster = this.replica.cluster): Promise<void> {
     return this.turns.run(true, async () => {
       const before = this.current;
-      this.replica = await this.replica.replacedBy(snapshot, cluster);
+      this.replica = await this.replica.replacedBy(hasSnapshot, cluster);
       const { revision } = this.replica.recorded;
       const missed = before <= revision ? commitsAfter(this.replica.reader, before, revision) : undefined;
       if (missed === undefined) this.skip(before, revision);
@@ -509,7 +545,7 @@ export class Store implements LogSink {
   private unavailable(): Fault {
     if (this.failure !== undefined) return this.failure;
     const why = whyUnavailable(this.engine.status(), (member) => this.nameOf(member));
-    return new Fault('unavailable', `${CLUSTER_NOT_ASKED}: ${why}`);
+    return new Fault('unavailable', `${CLUSTER_NOT_ASKED}: ${why}`, detailOf(this.engine.status()));
   }
 
   /** What operators call a member. */

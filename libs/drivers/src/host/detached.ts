@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { Fault } from '@incus/base/fault.js';
 import { leaveService } from './cgroup.js';
+import { notStarted } from './missing-program.js';
 
 /** A program that goes on when the daemon ends. */
 export interface DetachedProcess {
@@ -38,7 +38,7 @@ export async function startDetached(
     });
     await new Promise<void>((resolve, reject) => {
       child.once('spawn', resolve);
-      child.once('error', (cause) => reject(new Fault('internal', `Failed to run ${program}: ${cause.message}`, { argv }, { cause })));
+      child.once('error', (cause) => reject(notStarted(argv, cause, cwd)));
     });
     child.unref();
     const pid = child.pid ?? 0;

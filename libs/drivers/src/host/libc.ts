@@ -32,6 +32,10 @@ export interface Libc {
   sendDescriptor(socket: number, message: Buffer, descriptor: number): number;
   /** Takes pages out of this process's memory. Those of files come back when they are used. */
   forget(address: bigint, bytes: number): void;
+  /** Gives a file blocks up to a length without writing them, in a thread of its own. @returns Whether it worked. */
+  allocate(fd: number, bytes: number): Promise<boolean>;
+  /** Gives a file blocks behind its end, which keeps its length. @returns Whether it worked. */
+  allocateAhead(fd: number, length: number, bytes: number): boolean;
   /** In a thread of its own. @returns Whether it worked; why not, nobody can tell. */
   mount(source: string, path: string, type: string): Promise<boolean>;
   /** As {@link mount}. With `lazily`, what is in use goes when its last user does. */
@@ -50,6 +54,7 @@ const MNT_DETACH = 2;
 const MADV_DONTNEED = 4;
 const UMOUNT_NOFOLLOW = 8;
 const ENXIO = 6;
+const FALLOC_FL_KEEP_SIZE = 1;
 
 let bound: Libc | undefined;
 
@@ -78,9 +83,12 @@ export function libc(): Libc {
   const madvise = self.func('madvise', 'int', ['uint64_t', 'size_t', 'int']);
   const mount = self.func('mount', 'int', ['str', 'str', 'str', 'unsigned long', 'str']);
   const unmount = self.func('umount2', 'int', ['str', 'int']);
+  const allocate = self.func('fallocate', 'int', ['int', 'int', 'int64_t', 'int64_t']);
   const inThread = (call: typeof mount, ...values: unknown[]): Promise<boolean> =>
     new Promise((resolve) => call.async(...values, (error: unknown, result: number) => resolve(error === null && result === 0)));
   bound = {
+    allocate: (fd, bytes) => inThread(allocate, fd, 0, 0, bytes),
+    allocateAhead: (fd, length, bytes) => allocate(fd, FALLOC_FL_KEEP_SIZE, length, bytes) === 0,
     mount: (source, path, type) => inThread(mount, source, path, type, 0, ''),
     unmount: (path, lazily) => inThread(unmount, path, UMOUNT_NOFOLLOW | (lazily ? MNT_DETACH : 0)),
     forget: (address, bytes) => void madvise(address, bytes, MADV_DONTNEED),

@@ -4,6 +4,7 @@ import { connect, Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
+import { notStarted } from './missing-program.js';
 
 /** Descriptors a program started by the broker may have connected; the others are /dev/null. */
 export type StreamNumber = 0 | 1 | 2 | 3;
@@ -129,7 +130,7 @@ export class ProcessBroker {
           started: (pid) => resolve({ pid, streams: sockets, exited, kill: (signal) => this.send(numbers(token, ORDER_SIGNAL, signal)) }),
           failed: (error) => {
             for (const socket of sockets.values()) socket.destroy();
-            reject(new Fault('internal', `Failed to run ${program}: ${error.message}`, { argv }, { cause: error }));
+            reject(notStarted(argv, error, cwd, inputPath));
           },
           exited: settle,
           lost: fail,
@@ -161,7 +162,7 @@ export class ProcessBroker {
     this.jobs.delete(id);
     if (this.jobs.size === 0) this.orders.unref();
     if (verb === 'exit') job.exited(Number(second) === 0 ? Number(first) : 128 + Number(second));
-    else job.failed(new Error(`spawn ${getSystemErrorName(-Number(first))}`));
+    else job.failed(spawnError(getSystemErrorName(-Number(first))));
   }
 
   private lose(): void {
@@ -179,3 +180,5 @@ export class ProcessBroker {
     this.lost();
   }
 }
+
+const spawnError = (code: string): NodeJS.ErrnoException => Object.assign(new Error(`spawn ${code}`), { code });

@@ -62,7 +62,11 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
   });
 
   test('what cannot run says so', async () => {
-    await expect(run(['/nonexistent/program'])).rejects.toThrow('Failed to run /nonexistent/program: spawn');
+    await expect(run(['/nonexistent/program'])).rejects.toThrow('Failed to run /nonexistent/program: the program is not installed');
+    await expect(run(['/nonexistent/rsync'])).rejects.toThrow('the program is not installed. Install the package "rsync"');
+    await expect(run(['true'], { cwd: '/nonexistent' })).rejects.toThrow(
+      'Failed to run true: its working directory or input file does not exist',
+    );
     await expect(run(['/etc/passwd'])).rejects.toThrow('EACCES');
     await expect(run(['true'], { cwd: '/nonexistent' })).rejects.toThrow('ENOENT');
   });

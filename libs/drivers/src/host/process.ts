@@ -3,6 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
+import { notStarted } from './missing-program.js';
 import { type BrokerOrder, ProcessBroker, type StreamNumber } from './process-broker.js';
 
 /** What a finished command left. `exitCode` is 128+N when signal N ended it, as shells report it. */
@@ -105,7 +106,7 @@ function spawned(argv: readonly [string, ...string[]], options: SpawnOptions): P
     const exited = new Promise<number>((settle) => {
       child.once('exit', (code, signalName) => settle(code ?? 128 + (signalName === null ? 0 : constants.signals[signalName])));
     });
-    child.once('error', (cause) => reject(new Fault('internal', `Failed to run ${program}: ${cause.message}`, { argv }, { cause })));
+    child.once('error', (cause) => reject(notStarted(argv, cause, options.cwd?.toString())));
     child.once('spawn', () => {
       // All of them are sockets, whatever the types say about who reads and who writes.
       const stream = (number: StreamNumber): Duplex => present(child.stdio[number]) as Duplex;

@@ -65,6 +65,7 @@ export class GroupMember {
   private wasFull = false;
   private isTellingDue = false;
   private hasStoreRoom = true;
+  private acceptsWhileFull = false;
   private lackedSnapshot = false;
   private stopping: Promise<void> = Promise.resolve();
   private retiredWith: { readonly farewell: string | undefined } | undefined;
@@ -118,7 +119,7 @@ export class GroupMember {
       propose: (to, command, timeoutMs) => transport.propose(to, command, timeoutMs),
       request: (to, kind, body, timeoutMs) => transport.request(to, kind, body, timeoutMs),
       beforeChange: () => this.alone.withdraw(),
-      hasRoom: () => !disk.log.isFull,
+      hasRoom: () => !disk.log.isFull || this.acceptsWhileFull,
     });
     this.alone = new Alone(
       word,
@@ -181,6 +182,9 @@ export class GroupMember {
       case 'room':
         this.hasStoreRoom = message.isThere;
         return this.clock.plan();
+      case 'while-full':
+        this.acceptsWhileFull = message.isAccepting;
+        return;
       case 'measure':
         return this.outbox.push({ kind: 'done', id: message.id, value: this.measured.now() });
     }

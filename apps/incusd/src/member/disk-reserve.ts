@@ -1,0 +1,122 @@
+import { statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import type { Store } from '@incus/db/store/store.js';
+import { allocateAhead, PIECE_BYTES, ReservedSpace } from '@incus/drivers/host/reserved-space.js';
+import { writeInPlace } from '@incus/drivers/host/write-in-place.js';
+import type { Log } from '../log.js';
+import { port } from '../port.js';
+
+const MiB = 1 << 20;
+/** With less free space than this, the disk counts as full. One request writes far less. */
+const ROOM_BYTES = 4 * MiB;
+const RESERVE_BYTES = 64 * MiB;
+/** A member that fell behind needs space for a snapshot and for its copy, and may use only half of the reserve. */
+const COPIES_OF_DATABASE = 4;
+const SHARE_OF_DISK_MAX = 1 / 8;
+/** Between two looks at the disk while the reserve is in use. */
+const LOOK_MS = 250;
+
+/**
+ * Space that the daemon keeps beside its database for the work that frees a full disk: stopping, deleting and moving away.
+ *
+ * 1. It is given up in pieces, and only while such work waits for the database. A process that still writes takes any free space.
+ * 2. One use spends at most half of what is left, so a later attempt still has some.
+ * 3. It grows back when the disk has room.
+ */
+export class DiskReserve {
+  private readonly space: ReservedSpace;
+  private users = 0;
+  /** The present use may not shrink the reserve below this. */
+  private floorBytes = 0;
+  private timer: NodeJS.Timeout | undefined;
+  private growing: Promise<void> | undefined;
+
+  constructor(
+    private readonly paths: Readonly<Record<'databases' | 'database' | 'localDatabase', string>>,
+    private readonly log: Log,
+  ) {
+    this.space = new ReservedSpace(join(paths.databases, 'reserve'));
+  }
+
+  get freeBytes(): number {
+    return this.space.disk.free;
+  }
+
+  get isDiskFull(): boolean {
+    return this.freeBytes < ROOM_BYTES;
+  }
+
+  /** Call before the databases are opened. */
+  prepare(): void {
+    try {
+      for (const directory of [this.paths.databases, dirname(this.paths.database)]) writeInPlace(directory);
+    } catch (error) {
+      this.log.warn({ err: error }, 'the database stays copy-on-write, so a full disk may end the daemon');
+    }
+  }
+
+  /** Opens a database, with some space if the disk is full. @throws Fault `unavailable` when that was not enough */
+  async opening<T>(open: () => T | Promise<T>): Promise<T> {
+    this.makeRoom();
+    try {
+      return await open();
+    } catch (cause) {
+      if (cause instanceof Fault || !this.isDiskFull) throw cause;
+      const advice = 'Stop the process that fills it, delete some files, and start the daemon again';
+      throw new Fault('unavailable', `The disk of ${this.paths.databases} is full (${messageOf(cause)}). ${advice}`, {}, { cause });
+    }
+  }
+
+  /** Frees space now, if the disk is full. */
+  makeRoom(): void {
+    try {
+      const { free } = this.space.disk;
+      const { bytes } = this.space;
+      const floor = this.users > 0 ? this.floorBytes : Math.floor(bytes / 2);
+      const wanted = ROOM_BYTES + this.databaseBytes;
+      if (free >= wanted / 2 || bytes <= floor) return;
+      this.space.shrinkTo(Math.max(floor, bytes - (wanted - free)));
+      // SQLite commits by appending to these files, and holds no lock on them.
+      allocateAhead(`${this.paths.localDatabase}-wal`, ROOM_BYTES / 8);
+      allocateAhead(`${this.paths.database}-wal`, ROOM_BYTES / 2);
+      this.log.warn({ reserveBytes: this.space.bytes }, 'the disk is full; using reserved space');
+    } catch (error) {
+      this.log.error({ err: error }, 'could not free reserved disk space');
+    }
+  }
+
+  /** Lets the database work on a full disk. @returns Ends the use; call it once. */
+  use(store: Pick<Store, 'acceptWhileFull' | 'isWaiting'>): () => void {
+    if (this.users++ === 0) {
+      this.floorBytes = Math.floor(this.space.bytes / 2);
+      this.timer = setInterval(() => void (store.isWaiting && this.makeRoom()), LOOK_MS).unref();
+      store.acceptWhileFull(true);
+    }
+    return () => {
+      if (--this.users > 0) return;
+      clearInterval(this.timer);
+      store.acceptWhileFull(false);
+    };
+  }
+
+  /** Makes the reserve whole, if that leaves at least as much space free as the reserve has. Failures are logged. */
+  refill(): Promise<void> {
+    this.growing ??= this.grow()
+      .catch((error: unknown) => this.log.warn({ err: error }, 'could not reserve disk space for the database'))
+      .finally(() => (this.growing = undefined));
+    return this.growing;
+  }
+
+  private async grow(): Promise<void> {
+    const { free, size } = this.space.disk;
+    const wanted = Math.min(RESERVE_BYTES + COPIES_OF_DATABASE * this.databaseBytes, size * SHARE_OF_DISK_MAX);
+    const missing = wanted - this.space.bytes;
+    if (missing >= PIECE_BYTES && free >= missing + wanted) await this.space.growTo(wanted);
+  }
+
+  private get databaseBytes(): number {
+    return statSync(this.paths.database, { throwIfNoEntry: false })?.size ?? 0;
+  }
+}
+export const DiskReserveOf = port('DiskReserve');

@@ -1,0 +1,57 @@
+import { existsSync } from 'node:fs';
+import { basename } from 'node:path';
+import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
+
+/** The packages of Debian and Ubuntu, with patterns for the programs in them that the daemon runs. */
+const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
+  ['lxc', /^lxc-/],
+  ['iproute2', /^(ip|tc|bridge)$/],
+  ['nftables', /^nft$/],
+  ['iptables', /^ip6?tables/],
+  ['dnsmasq-base', /^dnsmasq$/],
+  ['rsync', /^rsync$/],
+  ['btrfs-progs', /^(btrfs|btrfstune|mkfs\.btrfs)$/],
+  ['zfsutils-linux', /^(zfs|zpool|zdb|zstream)$/],
+  ['lvm2', /^(lvm|(lv|vg|pv)(s|create|change|remove|rename|extend|resize))$/],
+  ['thin-provisioning-tools', /^thin_/],
+  ['e2fsprogs', /^(mkfs\.ext4|e2fsck|resize2fs|tune2fs|chattr)$/],
+  ['xfsprogs', /^(mkfs\.xfs|xfs_)/],
+  ['qemu-utils', /^qemu-(img|nbd)$/],
+  ['qemu-system-x86', /^qemu-system-x86_64$/],
+  ['qemu-system-arm', /^qemu-system-aarch64$/],
+  ['swtpm', /^swtpm$/],
+  ['virtiofsd', /^virtiofsd$/],
+  ['genisoimage', /^genisoimage$/],
+  ['squashfs-tools', /^(mk|un)squashfs$/],
+  ['squashfs-tools-ng', /^(sqfs2tar|tar2sqfs)$/],
+  ['xz-utils', /^(xz|lzma)$/],
+  ['zstd', /^zstd$/],
+  ['bzip2', /^bzip2$/],
+  ['lz4', /^lz4$/],
+  ['gzip', /^gzip$/],
+  ['tar', /^tar$/],
+  ['kmod', /^modprobe$/],
+  ['apparmor', /^apparmor_parser$/],
+  ['mount', /^(u?mount|losetup)$/],
+  ['util-linux', /^(blkdiscard|blkid|findmnt|flock|ionice|nsenter|prlimit|setpriv|taskset|unshare|wipefs)$/],
+];
+
+/** Why a program could not be started, with the package to install if it is missing. @param paths Its working directory and its input. */
+export function notStarted(
+  argv: readonly [string, ...string[]],
+  cause: NodeJS.ErrnoException,
+  ...paths: readonly (string | undefined)[]
+): Fault {
+  const [program] = argv;
+  return new Fault('internal', `Failed to run ${program}: ${reasonOf(program, cause, paths)}`, { argv, ...ON_THIS_HOST }, { cause });
+}
+
+function reasonOf(program: string, { code, message }: NodeJS.ErrnoException, paths: readonly (string | undefined)[]): string {
+  if (code === 'EACCES')
+    return 'permission denied (EACCES). Check that the file is executable and its file system is not mounted with noexec';
+  if (code !== 'ENOENT') return message;
+  // The kernel reports a missing program with the same code.
+  if (paths.some((path) => path !== undefined && !existsSync(path))) return 'its working directory or input file does not exist (ENOENT)';
+  const [name] = PACKAGES.find(([, programs]) => programs.test(basename(program))) ?? [];
+  return name === undefined ? 'the program is not installed' : `the program is not installed. Install the package "${name}"`;
+}
