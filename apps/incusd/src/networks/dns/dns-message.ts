@@ -85,7 +85,7 @@ export interface WireRecord {
 }
 
 /** Leaves room for a signature in the 64 KiB of a message. */
-const MESSAGE_BYTES_MAX = 64_000;
+export const MESSAGE_BYTES_MAX = 64_000;
 
 export interface Answer {
   readonly code: number;

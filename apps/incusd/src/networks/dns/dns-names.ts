@@ -66,3 +66,9 @@ export function readName(message: Buffer, from: number): { readonly labels: Buff
     at += length + 1;
   }
 }
+
+/** As {@link nameKey}, from a name's text. Undefined for an invalid name. */
+export function keyOfName(text: string): string | undefined {
+  const labels = labelsOf(text);
+  return labels && nameKey(labels);
+}

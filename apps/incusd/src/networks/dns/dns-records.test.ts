@@ -11,13 +11,16 @@ test.each([
   ['MX', '10 mx.example.', '15 000a026d78076578616d706c6500'],
   ['SRV', '1 2 80 a.', '33 000100020050016100'],
   ['TXT', '"a b" c\\;', '16 0361206202633b'],
+  ['TXT', 'a\\ b', '16 03612062'],
+  ['TXT', 'x'.repeat(256), `16 ff${'78'.repeat(255)}0178`],
+  ['MX', '10 @', '15 000a017a00'],
   ['CAA', '0 issue "ca.example"', '257 0005697373756563612e6578616d706c65'],
   ['SSHFP', '1 1 ABCD ef', '44 0101abcdef'],
   ['A', '192.0.2.1 more', undefined],
   ['MX', '70000 mx.', undefined],
   ['LOC', 'somewhere', undefined],
 ])('%s %s', (type, value, expected) => {
-  const encoded = encodeValue(type, value);
+  const encoded = encodeValue(type, value, 'z');
   expect(encoded && `${encoded.code} ${encoded.data.toString('hex')}`).toBe(expected);
 });
 

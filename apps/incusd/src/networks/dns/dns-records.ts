@@ -52,10 +52,24 @@ const TYPES: Readonly<Record<string, RecordType>> = {
 /** Whether this server can put records of a type on the wire. */
 export const canServe = (name: string): boolean => Object.hasOwn(TYPES, name.toUpperCase());
 
+/** The full name of a record. `@` is the zone itself. */
+export const ownerName = (record: string, zone: string): string => (record === '@' ? zone : `${record}.${zone}`);
+
+/** The syntax of a type's value, for error messages. */
+export const syntaxOf = (name: string): string => (TYPES[name.toUpperCase()]?.fields ?? []).map((field) => FIELD_NAMES[field]).join(', ');
+
+const FIELD_NAMES: Readonly<Record<Field, string>> = {
+  ...{ u8: 'number up to 255', u16: 'number up to 65535', u32: 'number', ip4: 'IPv4 address', ip6: 'IPv6 address', name: 'DNS name' },
+  ...{ text: 'text of up to 255 bytes', 'text…': 'text', plain: 'text', 'hex…': 'hexadecimal data', 'base64…': 'Base64 data' },
+};
+
+/** RFC 2181, section 8. */
+export const TTL_MAX_S = 2 ** 31 - 1;
+
 /** Words of a value; one in quotation marks may hold blanks, and ends with the value at the latest. A comment ends it. */
 export function wordsOf(value: string): string[] {
   const words: string[] = [];
-  for (const [, quoted, plain] of value.matchAll(/"((?:[^"\\]|\\.)*)(?:"|\\?$)|([^\s"]+)/gs)) {
+  for (const [, quoted, plain] of value.matchAll(/"((?:[^"\\]|\\.)*)(?:"|\\?$)|((?:\\.|[^\s"])+)/gs)) {
     if (plain?.startsWith(';') === true) break;
     words.push(quoted ?? plain ?? '');
   }
@@ -84,13 +98,18 @@ function address(word: string, family: 4 | 6): Buffer | undefined {
   return Buffer.from(hex, 'hex');
 }
 
-/** Texts carry their length in one byte. */
-function counted(word: string): Buffer | undefined {
+/** A string carries its length in one byte. */
+const STRING_BYTES_MAX = 255;
+const counted = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([bytes.length]), bytes]);
+
+/** A longer text becomes several strings, which its readers join again (RFC 7208, section 3.3). */
+function strings(word: string): Buffer[] {
   const bytes = unescaped(word);
-  return bytes.length > 255 ? undefined : Buffer.concat([Buffer.from([bytes.length]), bytes]);
+  const length = Math.max(1, Math.ceil(bytes.length / STRING_BYTES_MAX));
+  return Array.from({ length }, (_, index) => counted(bytes.subarray(index * STRING_BYTES_MAX, (index + 1) * STRING_BYTES_MAX)));
 }
 
-function encodeField(field: Field, word: string, rest: readonly string[]): Buffer | undefined {
+function encodeField(field: Field, word: string, rest: readonly string[], zone: string): Buffer | undefined {
   switch (field) {
     case 'u8':
       return integer(word, 1);
@@ -103,15 +122,13 @@ function encodeField(field: Field, word: string, rest: readonly string[]): Buffe
     case 'ip6':
       return address(word, 6);
     case 'name': {
-      const labels = labelsOf(word);
+      const labels = labelsOf(word === '@' ? zone : word);
       return labels === undefined ? undefined : wireName(labels);
     }
     case 'text':
-      return counted(word);
-    case 'text…': {
-      const texts = (rest.length === 0 ? [''] : rest).map(counted);
-      return texts.some((text) => text === undefined) ? undefined : Buffer.concat(texts.filter((text) => text !== undefined));
-    }
+      return unescaped(word).length > STRING_BYTES_MAX ? undefined : counted(unescaped(word));
+    case 'text…':
+      return Buffer.concat((rest.length === 0 ? [''] : rest).flatMap(strings));
     case 'plain':
       return unescaped(word);
     case 'hex…':
@@ -121,14 +138,17 @@ function encodeField(field: Field, word: string, rest: readonly string[]): Buffe
   }
 }
 
-/** @returns A record's number and value on the wire; undefined where it cannot be served. */
-export function encodeValue(typeName: string, value: string): { readonly code: number; readonly data: Buffer } | undefined {
+/**
+ * @param zone The name that `@` stands for.
+ * @returns A record's number and value on the wire; undefined if the value does not fit the type.
+ */
+export function encodeValue(typeName: string, value: string, zone = ''): { readonly code: number; readonly data: Buffer } | undefined {
   const found = Object.hasOwn(TYPES, typeName.toUpperCase()) ? TYPES[typeName.toUpperCase()] : undefined;
   if (found === undefined) return undefined;
   const words = wordsOf(value);
   const isOpen = found.fields.at(-1)?.endsWith('…') === true;
   if (!isOpen && words.length !== found.fields.length) return undefined;
-  const parts = found.fields.map((field, index) => encodeField(field, words[index] ?? '', words.slice(index)));
+  const parts = found.fields.map((field, index) => encodeField(field, words[index] ?? '', words.slice(index), zone));
   if (parts.some((part) => part === undefined)) return undefined;
   return { code: found.code, data: Buffer.concat(parts.filter((part) => part !== undefined)) };
 }

@@ -5,7 +5,7 @@ import { labelsOf, nameText, readName, wireName } from './dns-names.js';
 
 const ZONE = 'example.net';
 const REVERSE = '2.0.192.in-addr.arpa';
-const TYPES: Readonly<Record<number, string>> = { 1: 'A', 2: 'NS', 6: 'SOA', 12: 'PTR', 15: 'MX' };
+const TYPES: Readonly<Record<number, string>> = { 1: 'A', 2: 'NS', 5: 'CNAME', 16: 'TXT', 6: 'SOA', 12: 'PTR', 15: 'MX' };
 
 let slice: DaemonSlice;
 let port: number;
@@ -90,6 +90,27 @@ test('instances of other projects are in the zones that their projects use', asy
   }
   expect((await ask(ZONE, 252)).records.filter((record) => record.startsWith('in-'))).toEqual(['in-guest.example.net. A']);
   expect((await ask(REVERSE, 252)).records.slice(2, -1)).toEqual([1, 42, 50].map((host) => `${host}.${REVERSE}. PTR`));
+});
+
+test('a zone is served in any letter case, with its top, wildcards and underscores, and no address beside a CNAME', async () => {
+  await slice.ok('PATCH', `/1.0/network-zones/${ZONE}`, { config: { 'dns.nameservers': 'ns1.example.org.' } });
+  for (const [name, type, value] of [
+    ['@', 'MX', '1 @'],
+    ['*', 'A', '192.0.2.9'],
+    ['_dmarc', 'TXT', 'x'.repeat(600)],
+    ['c1', 'CNAME', 'elsewhere.example.org.'],
+  ])
+    await slice.ok('POST', `/1.0/network-zones/${ZONE}/records`, { name, entries: [{ type, value }] });
+  const { records } = await ask(ZONE.toUpperCase(), 252);
+  expect(records.map((record) => record.replace(/example\.net\./i, '')).filter((record) => !/^(br0|in-|mail)/.test(record))).toEqual([
+    ' SOA',
+    ' NS',
+    '*. A',
+    ' MX',
+    '_dmarc. TXT',
+    'c1. CNAME',
+    ' SOA',
+  ]);
 });
 
 test('a network only publishes into zones that exist', async () => {

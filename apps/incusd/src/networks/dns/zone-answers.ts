@@ -1,9 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ZoneRecord } from '@incus/db/repositories/network-zones.repository.js';
+import { canonicalValue } from '@incus/drivers/network/canonical-values.js';
 import { Log } from '../../log.js';
-import { type DnsQuery, QUERY_TYPES, readQuery, RESPONSE_CODES, type Signature, type WireRecord, writeAnswer } from './dns-message.js';
-import { labelsOf, nameKey, nameText } from './dns-names.js';
-import { encodeValue, type ZoneEntry } from './dns-records.js';
+import {
+  type DnsQuery,
+  MESSAGE_BYTES_MAX,
+  QUERY_TYPES,
+  readQuery,
+  RESPONSE_CODES,
+  type Signature,
+  type WireRecord,
+  writeAnswer,
+} from './dns-message.js';
+import { keyOfName, labelsOf, nameKey, nameText } from './dns-names.js';
+import { encodeValue, TTL_MAX_S, type ZoneEntry } from './dns-records.js';
 import { isGenuine, signAnswer } from './transaction-signature.js';
 import { ZoneContent } from './zone-content.service.js';
 
@@ -42,22 +52,50 @@ export class ZoneAnswers {
   }
 
   private async records(query: DnsQuery, zone: ZoneRecord, isStream: boolean, nowMs: number): Promise<Buffer[]> {
-    const start = this.content.start(zone, nowMs);
-    if (query.questions[0]?.type === QUERY_TYPES.SOA) return writeAnswer(query, { code: RESPONSE_CODES.ok, records: this.encode([start]) });
+    const start = this.encode(zone, [this.content.start(zone, nowMs)]);
+    if (query.questions[0]?.type === QUERY_TYPES.SOA) return writeAnswer(query, { code: RESPONSE_CODES.ok, records: start });
     if (!isStream) return writeAnswer(query, { code: RESPONSE_CODES.ok, records: [], isTruncated: true });
-    const entries = await this.content.entries(zone);
-    return writeAnswer(query, { code: RESPONSE_CODES.ok, records: this.encode([start, ...entries, start]) });
+    try {
+      const records = this.loadable(zone, this.encode(zone, await this.content.entries(zone)));
+      return writeAnswer(query, { code: RESPONSE_CODES.ok, records: [...start, ...records, ...start] });
+    } catch (error) {
+      this.log.error({ err: error, zone: zone.name }, 'could not transfer a DNS zone');
+      return writeAnswer(query, { code: RESPONSE_CODES.failure, records: [] });
+    }
   }
 
-  private encode(entries: readonly ZoneEntry[]): WireRecord[] {
+  /** Only entries that an earlier version stored can fail here. */
+  private encode(zone: ZoneRecord, entries: readonly ZoneEntry[]): WireRecord[] {
     return entries.flatMap(({ name, ttlS, type, value }) => {
-      const [labels, encoded] = [labelsOf(name), encodeValue(type, value)];
-      if (labels !== undefined && encoded !== undefined) return [{ labels, ttlS, ...encoded }];
-      this.log.warn({ name, type, value }, 'skipped a DNS record of an unsupported type');
+      const [labels, encoded] = [labelsOf(name), encodeValue(type, value, zone.name)];
+      if (labels !== undefined && encoded !== undefined && encoded.data.length <= MESSAGE_BYTES_MAX)
+        return [{ labels, ttlS: Math.min(ttlS, TTL_MAX_S), ...encoded }];
+      this.log.warn({ zone: zone.name, name, type }, 'left an invalid DNS entry out of a zone transfer; correct or remove the entry');
       return [];
     });
   }
+
+  /**
+   * A secondary server rejects the whole zone for a second SOA record, or for a CNAME beside other data. That can be the address of an
+   * instance that was created later: the CNAME then stays. At the top of the zone it cannot.
+   */
+  private loadable(zone: ZoneRecord, records: readonly WireRecord[]): WireRecord[] {
+    const aliases = new Map(records.filter(({ code }) => code === CNAME).map((record) => [nameKey(record.labels), record]));
+    aliases.delete(keyOfName(zone.name) ?? '');
+    return records.filter((record) => {
+      const alias = aliases.get(nameKey(record.labels));
+      const isServed = alias === undefined ? record.code !== CNAME && record.code !== QUERY_TYPES.SOA : alias === record;
+      if (!isServed)
+        this.log.warn(
+          { zone: zone.name, name: nameText(record.labels), type: record.code },
+          'left a DNS entry out of a zone transfer: it conflicts with a CNAME or the SOA record',
+        );
+      return isServed;
+    });
+  }
 }
+
+const CNAME = 5;
 
 /** @returns With which secret to sign, empty: with none; undefined for strangers. */
 function accessTo(
@@ -78,7 +116,7 @@ function peersOf({ name, config }: ZoneRecord): ZonePeer[] {
   const names = new Set(Object.keys(config).flatMap((key) => (key.startsWith('peers.') ? [key.split('.')[1] ?? ''] : [])));
   return [...names].map((peer) => ({
     keyName: nameKey(labelsOf(`${name}_${peer}.`) ?? []),
-    address: config[`peers.${peer}.address`] ?? '',
+    address: canonicalValue(config[`peers.${peer}.address`] ?? ''),
     key: config[`peers.${peer}.key`] ?? '',
   }));
 }

@@ -10,7 +10,8 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { NetworkNics } from '../nic-attachments.port.js';
 import { NetworkLeases } from '../network-leases.service.js';
-import type { ZoneEntry } from './dns-records.js';
+import { keyOfName } from './dns-names.js';
+import { encodeValue, ownerName, type ZoneEntry } from './dns-records.js';
 
 const TTL_S = 300;
 
@@ -27,22 +28,25 @@ export class ZoneContent {
     @NetworkNics private readonly nics: NetworkNics,
   ) {}
 
-  /** @param name Without a dot in the end. */
+  /** @param name Without a final dot, in any letter case. */
   find(name: string): ZoneRecord | undefined {
-    return this.store.readNow((view) => findZone(view, name));
+    return this.store.readNow(
+      (view) => findZone(view, name) ?? listZones(view, undefined).find((zone) => keyOfName(zone.name) === keyOfName(name)),
+    );
   }
 
   /** The record that begins and ends the zone. */
   start({ name, config }: ZoneRecord, nowMs: number): ZoneEntry {
-    const [primary = `hostmaster.${name}`] = listItems(config['dns.nameservers']);
-    const value = `${name}. ${primary}. ${Math.floor(nowMs / 1000)} 120 60 86400 30`;
+    // An earlier version accepted any text. Without its SOA record the whole zone would be unusable.
+    const primary = [...listItems(config['dns.nameservers']), `hostmaster.${name}`].find((server) => encodeValue('NS', server)) ?? '@';
+    const value = `@ ${primary} ${Math.floor(nowMs / 1000)} 120 60 86400 30`;
     return { name, ttlS: 3600, type: 'SOA', value };
   }
 
   /** Everything between its beginning and its end. */
   async entries(zone: ZoneRecord): Promise<ZoneEntry[]> {
     const servers = listItems(zone.config['dns.nameservers']).map(
-      (server): ZoneEntry => ({ name: zone.name, ttlS: TTL_S, type: 'NS', value: `${server}.` }),
+      (server): ZoneEntry => ({ name: zone.name, ttlS: TTL_S, type: 'NS', value: server }),
     );
     const networks = this.store
       .readNow((view) => listNetworks(view, this.member(), undefined))
@@ -52,7 +56,7 @@ export class ZoneContent {
       .readNow((view) => listZoneEntries(view, zone.id))
       .flatMap((record) =>
         (record.entries ?? []).map(
-          ({ type, ttl, value }): ZoneEntry => ({ name: `${record.name}.${zone.name}`, ttlS: ttl || TTL_S, type, value }),
+          ({ type, ttl, value }): ZoneEntry => ({ name: ownerName(record.name, zone.name), ttlS: ttl || TTL_S, type, value }),
         ),
       );
     return [...servers, ...found.flat(), ...made];
@@ -62,7 +66,7 @@ export class ZoneContent {
     const hidesNat = !isTrueOrEmpty(zone.config['network.nat']);
     const isShown = ({ address }: NetworkLease): boolean =>
       !hidesNat || isFalseOrEmpty(network.config[address.includes(':') ? 'ipv6.nat' : 'ipv4.nat']);
-    if (!/\.(in-addr|ip6)\.arpa$/.test(zone.name)) {
+    if (!/\.(in-addr|ip6)\.arpa$/i.test(zone.name)) {
       const leases = await this.leasesFor(zone, network);
       return leases.filter(isShown).map(({ hostname, address }) => ({
         name: `${hostname}.${zone.name}`,
@@ -82,7 +86,7 @@ export class ZoneContent {
           ({ hostname, address }): ZoneEntry => ({ name: reverseName(address), ttlS: TTL_S, type: 'PTR', value: `${hostname}.${name}.` }),
         ),
       )
-      .filter((entry) => entry.name.endsWith(`.${zone.name}`));
+      .filter((entry) => entry.name.endsWith(`.${zone.name.toLowerCase()}`));
   }
 
   /** Of the zone's project, and of the others that use its zones. */

@@ -35,7 +35,10 @@ import { visibleConfig } from '../../access/secret-keys.js';
 import { networkEvent } from '../network-events.js';
 import { StoreOf } from '../../store.port.js';
 import { scopeOf } from '../network-access.js';
-import { checkEntries, checkEntryConfig, checkZoneConfig, checkZoneName, isSecretZoneKey } from './zone-checks.js';
+import { keyOfName } from '../dns/dns-names.js';
+import { ownerName } from '../dns/dns-records.js';
+import { checkNameServers, checkRecordEntries, requireDnsName } from './servable-zones.js';
+import { checkEntryConfig, checkZoneConfig, checkZoneName, isSecretZoneKey } from './zone-checks.js';
 import { zoneAllowed } from '@incus/api/project-restrictions.js';
 
 /** What the ETag of a zone covers, in the contract's order. */
@@ -76,8 +79,12 @@ export class NetworkZonesService {
       const { owner } = scopeOf(tx, caller.project, 'networks.zones');
       if (zoneExists(tx, post.name)) throw invalid('The network zone already exists');
       checkZoneName(post.name);
+      requireDnsName(post.name);
+      const twin = listZones(tx, undefined).some(({ name }) => keyOfName(name) === keyOfName(post.name));
+      if (twin) throw invalid('The network zone already exists in a different letter case');
       requireShortLists([post.config]);
       checkZoneConfig(post.config);
+      checkNameServers(post.config);
       const project = getProject(tx, owner);
       if (!zoneAllowed(project.config, post.name)) throw new Fault('forbidden', "Project isn't allowed to use this DNS zone");
       await insertZone(tx, project.id, post.name, post);
@@ -93,6 +100,7 @@ export class NetworkZonesService {
       const put = change(renderZone(caller, zone));
       requireShortLists([put.config], [zone.config]);
       checkZoneConfig(put.config);
+      checkNameServers(put.config, zone.config);
       await updateZone(tx, zone.id, put);
       tx.emit(zoneEvent(caller, 'network-zone-updated', zone.project, name));
     });
@@ -119,7 +127,9 @@ export class NetworkZonesService {
     return this.store.transaction(async (tx) => {
       const found = this.zone(tx, caller, zone);
       checkZoneName(post.name);
+      requireDnsName(ownerName(post.name, found.name));
       checkRecord(post);
+      checkRecordEntries(tx, found, post.name, post.entries ?? []);
       await insertZoneEntry(tx, found.id, post.name, post);
       tx.emit(recordEvent(caller, 'network-zone-record-created', found, post.name));
       return { project: found.project };
@@ -138,6 +148,7 @@ export class NetworkZonesService {
       const record = getZoneEntry(tx, found.id, name);
       const put = change(renderRecord(record));
       checkRecord(put, record);
+      checkRecordEntries(tx, found, name, put.entries ?? [], record.entries ?? []);
       await updateZoneEntry(tx, record.id, put);
       tx.emit(recordEvent(caller, 'network-zone-record-updated', found, name));
     });
@@ -166,7 +177,6 @@ function checkRecord(put: NetworkZoneRecordPut, former?: ZoneEntryRecord): void 
   requireAtMost('entries in a zone record', put.entries?.length ?? 0, LIST_LIMITS.zoneRecordEntries, () => stored?.length ?? 0);
   requireAtMost('characters in a zone record', sizeOf(put.entries), LIST_LIMITS.configCharacters, () => sizeOf(stored));
   checkEntryConfig(put.config);
-  checkEntries(put.entries ?? []);
 }
 
 const zoneEvent = (caller: Caller, action: string, project: string, name: string): AnnouncedEvent =>

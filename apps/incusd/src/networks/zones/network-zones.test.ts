@@ -40,6 +40,8 @@ describe('zones', () => {
     [{ name: '/z' }, 'Name cannot start with "/"'],
     [{ name: 'a/../b' }, 'Invalid name "a/../b"'],
     [{ name: 'a\nb' }, 'Invalid name "a\\nb"'],
+    [{ name: 'z.example.' }, 'Invalid DNS name "z.example.": each label must have 1 to 63 bytes, the name at most 253, and no final dot'],
+    [{ name: 'z', config: { 'dns.nameservers': 'a..b' } }, 'Invalid value for config option "dns.nameservers": "a..b" is not a DNS name'],
     [{ name: 'z', config: { foo: '1' } }, 'Invalid config option "foo"'],
     [{ name: 'z', config: { 'network.nat': 'x' } }, 'Invalid value for config option "network.nat": Invalid value for a boolean "x"'],
     [{ name: 'z', config: { 'peers.a.address': 'x' } }, 'Invalid value for config option "peers.a.address": Not an IP address "x"'],
@@ -119,6 +121,41 @@ describe('records', () => {
     ['A', '1.1.1.1\nx 300 IN A 2.2.2.2', 'Bad zone record entry: Control characters are not allowed'],
   ])('refuses %s %j', (type, value, error) => {
     expect(() => checkEntries([{ type, value }])).toThrow(error);
+  });
+
+  const [address, alias] = [
+    { type: 'A', value: '192.0.2.1' },
+    { type: 'CNAME', value: 'web.z.' },
+  ];
+
+  test.each([
+    ['an empty label', 'a..b', [], 'Invalid DNS name "a..b.z"'],
+    ['a long label', 'x'.repeat(64), [], 'Invalid DNS name'],
+    ['a CNAME beside an address', 'a', [address, alias], 'a name with a CNAME can have no other entry'],
+    ['an address beside a CNAME in another letter case', 'WWW', [address], 'a name with a CNAME can have no other entry'],
+    ['a CNAME at the top', '@', [alias], 'the top of a zone cannot be a CNAME'],
+    ['a second SOA', '@', [{ type: 'SOA', value: 'a. b. 1 2 3 4 5' }], 'the server generates the SOA record'],
+    [
+      'an incomplete value',
+      'a',
+      [{ type: 'SSHFP', value: '1 1 xyz' }],
+      'It must have: number up to 255, number up to 255, hexadecimal data',
+    ],
+    ['a TTL above 31 bits', 'a', [{ ...address, ttl: 2 ** 32 }], 'the TTL can be at most 2147483647 seconds'],
+    ['more than an answer holds', 'a', [{ type: 'TXT', value: 'x'.repeat(64_000) }], 'a DNS answer holds 64000'],
+  ])('a record with %s is refused', async (_what, name, entries, error) => {
+    await slice.ok('POST', '/1.0/network-zones/z/records', { name: 'www', entries: [alias] });
+    const reply = await slice.ask('POST', '/1.0/network-zones/z/records', { name, entries });
+    expect([reply.status, reply.error]).toEqual([400, expect.stringContaining(error)]);
+  });
+
+  test('an invalid entry that an earlier version stored does not block other changes', async () => {
+    const [url, stored] = ['/1.0/network-zones/z/records/a', { type: 'CAA', value: 'nonsense' }];
+    await slice.ok('POST', '/1.0/network-zones/z/records', { name: 'a' });
+    await slice.sql(`UPDATE networks_zones_records SET entries = '${JSON.stringify([stored])}'`);
+    await slice.ok('PUT', url, { entries: [stored, address] });
+    expect((await slice.ask('PUT', url, { entries: [{ ...stored, value: 'other' }] })).error).toContain('invalid CAA value "other"');
+    expect((await slice.ask('PUT', url, { entries: [address, alias] })).error).toContain('a name with a CNAME');
   });
 
   test('the same entry twice is refused; types are read in any case', () => {

@@ -3,7 +3,7 @@ import { quote } from '@incus/api/go-text.js';
 import type { KeyTexts } from '@incus/api/key-text.js';
 import type { NetworkZoneRecordEntry } from '@incus/api/network-zone.js';
 import { anything, type Check, isBool, isIp, listOf, oneLine, optional } from '@incus/api/value-checks.js';
-import { canServe } from '../dns/dns-records.js';
+import { canServe, encodeValue, syntaxOf, TTL_MAX_S } from '../dns/dns-records.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -60,15 +60,22 @@ function checkConfig(config: Config, checks: ReadonlyMap<string, Check>): void {
   }
 }
 
-/** @throws Fault `invalid` for entries the DNS could not serve. */
-export function checkEntries(entries: readonly NetworkZoneRecordEntry[]): void {
-  const seen = new Set<string>();
+/**
+ * @param entries New ones. @param kept Those that were stored before and stay, which are not judged again.
+ * @throws Fault `invalid` for entries the DNS could not serve.
+ */
+export function checkEntries(entries: readonly NetworkZoneRecordEntry[], kept: readonly NetworkZoneRecordEntry[] = []): void {
+  const idOf = (type: string, value: string): string => `${type.toUpperCase()}/${value}`;
+  const seen = new Set(kept.map(({ type, value }) => idOf(type, value)));
   for (const { type, ttl, value } of entries) {
     const text = `record ${ttl === undefined || ttl === 0 ? 300 : ttl} IN ${type} ${value}`;
     const error = entryError(type, value, text);
     if (error !== undefined) throw invalid(`Bad zone record entry: ${error}`);
-    const id = `${type}/${value}`;
+    const id = idOf(type, value);
     if (!canServe(type)) throw notImplemented(`DNS records of type ${type}`);
+    if (encodeValue(type, value) === undefined)
+      throw invalid(`Bad zone record entry: invalid ${type.toUpperCase()} value ${quote(value)}. It must have: ${syntaxOf(type)}`);
+    if ((ttl ?? 0) > TTL_MAX_S) throw invalid(`Bad zone record entry: the TTL can be at most ${TTL_MAX_S} seconds`);
     if (seen.has(id)) throw invalid(`Duplicate record for type ${quote(type)} and value ${quote(value)}`);
     seen.add(id);
   }
