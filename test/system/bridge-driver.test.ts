@@ -346,6 +346,36 @@ describe('bridge driver on a real host', () => {
     expect(await readdir('/sys/class/net')).toContain(hostEnd);
   });
 
+  test("the operator's addresses, routes and tunnels on a managed bridge survive its changes", async () => {
+    const tunnel = `${bridge}-o`;
+    await run('ip', 'addr', 'add', '192.0.2.200/32', 'dev', bridge);
+    await run('ip', 'route', 'add', '10.251.79.0/24', 'dev', bridge, 'proto', 'static');
+    await run('ip', 'link', 'add', tunnel, 'master', bridge, 'type', 'vxlan', 'id', '77', 'dstport', '4789');
+    try {
+      await driver.converge({ ...network, config: { ...network.config, 'ipv4.routes': '' } }, [nic]);
+      expect(await run('ip', 'addr', 'show', 'dev', bridge)).toContain('192.0.2.200/32');
+      expect((await run('ip', 'route', 'show', 'dev', bridge, 'proto', 'static')).match(/^\S+/gm)).toEqual(['10.251.79.0/24']);
+      await driver.stop(network);
+      expect(await readdir('/sys/class/net')).toContain(tunnel);
+    } finally {
+      await run('ip', 'link', 'del', tunnel);
+    }
+  });
+
+  test('a bridge that the operator created under the name of a stopped network is refused and left alone', async () => {
+    await driver.stop(network);
+    await run('ip', 'link', 'add', bridge, 'type', 'bridge');
+    try {
+      const before = await run('ip', 'addr', 'show', 'dev', bridge);
+      await expect(driver.converge(network, [nic])).rejects.toThrow(`Network interface "${bridge}" already exists`);
+      await driver.stop(network);
+      expect(await run('ip', 'addr', 'show', 'dev', bridge)).toBe(before);
+    } finally {
+      await run('ip', 'link', 'del', bridge);
+    }
+    await driver.converge(network, [nic]);
+  });
+
   test('removing leaves nothing, twice', async () => {
     await driver.remove(network);
     await driver.remove(network);

@@ -111,6 +111,7 @@ test('a routed instance is a neighbour of those on the parent, under its own add
   ok('start', 'r1');
   expect(inFar(`ping -c1 -W3 ${near(50)}`)).toBe(true);
   expect(inFar(`ping -c1 -W3 ${near6(50)}`)).toBe(true);
+  expect(sh('sysctl', '-n', 'net.ipv6.conf.all.proxy_ndp')).toBe('1\n');
   inside('r1', `ip addr add ${near(51)}/32 dev eth0`);
   expect([reaches('r1', near(1)), reaches('r1', near(1), `-I ${near(51)}`)]).toEqual([true, false]);
 
@@ -137,10 +138,12 @@ test('instances share a physical network whose parent is a bridge', () => {
   ip(`link add hb${tag} type bridge`);
   try {
     ok('network', 'create', 'shared', '--type=physical', `parent=hb${tag}`);
-    for (const name of ['s1', 's2']) ok('launch', 'busybox', name, '--network', 'shared');
+    daemon.ok(['admin', 'init', '--preseed'], { input: `networks: [{name: hb${tag}, type: physical, config: {parent: hb${tag}}}]` });
+    ok('launch', 'busybox', 's1', '--network', 'shared');
+    ok('launch', 'busybox', 's2', '--network', `hb${tag}`);
     expect(ip(`-o link show master hb${tag}`).trim().split('\n')).toHaveLength(2);
     ok('delete', '-f', 's1', 's2');
-    ok('network', 'delete', 'shared');
+    for (const name of ['shared', `hb${tag}`]) ok('network', 'delete', name);
   } finally {
     ip(`link delete hb${tag}`);
   }

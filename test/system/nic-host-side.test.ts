@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { MachineNics } from '@incus/drivers/instance/qemu/machine-nics.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 
-/** What a guest cannot do to the host through the host side of its NIC. Needs root. */
+/** What networks, NICs and their guests must not do to the host. Needs root. */
 
 const tag = process.pid.toString(36).slice(-5);
 const [bridge, foreign] = [`hs${tag}`, `hf${tag}`];
@@ -100,4 +100,73 @@ test('a NIC with a MAC filter cannot make the bridge learn another address', () 
   ok('config', 'device', 'set', 'spoof', 'n', 'security.mac_filtering=false');
   send();
   expect(learned()).toContain(spoofed);
+});
+
+const ip = (line: string): string => execFileSync('ip', line.split(' '), { encoding: 'utf8' });
+
+test('routes of a bridged NIC lead to its fixed addresses, and a macvlan NIC brings its parent up', () => {
+  const routes = (): string => ip('route show 10.98.9.0/24') + ip('-6 route show fd42:99::/64');
+  const options = ['ipv4.address=10.98.7.9', 'ipv4.routes=10.98.9.0/24', 'ipv6.routes=fd42:99::/64'];
+  ok('network', 'set', bridge, 'ipv6.dhcp.stateful=true');
+  ok('init', 'bb', 'hop');
+  ok('config', 'device', 'add', 'hop', 'n', 'nic', `network=${bridge}`, ...options);
+  ok('config', 'device', 'add', 'hop', 'm', 'nic', 'nictype=macvlan', `parent=${foreign}`);
+  ok('start', 'hop');
+  expect(ip(`link show ${foreign}`)).toMatch(/[<,]UP/);
+  expect(routes()).toMatch(/^10.98.9.0\/24 via 10.98.7.9 .*\nfd42:99::\/64 dev /);
+  ok('config', 'device', 'set', 'hop', 'n', 'ipv4.address=10.98.7.10', 'ipv6.address=fd42:98::10');
+  expect(routes()).toMatch(/^10.98.9.0\/24 via 10.98.7.10 .*\nfd42:99::\/64 via fd42:98::10 .*\n$/);
+  ok('delete', '-f', 'hop');
+  expect(routes()).toBe('');
+});
+
+test("the operator's links, addresses, routes, neighbours, firewall and dnsmasq are unchanged after networks and NICs came and went", () => {
+  const [own, port, card] = [`ho${tag}`, `hp${tag}`, `hq${tag}`];
+  const dnsmasq = spawn('dnsmasq', ['--keep-in-foreground', '--port=0', '--conf-file=-', '--pid-file=']);
+  dnsmasq.stdin.end();
+  const nft = (line: string): string => execFileSync('nft', [line], { encoding: 'utf8' });
+  const state = (): unknown => [
+    [own, port, card].map((name) => ip(`-o link show ${name}`).replace(/<.*>|state \S+/g, '') + ip(`-4 -o addr show ${name}`)),
+    [ip('route show root 10.98.16.0/20'), ip(`neigh show proxy dev ${own}`), ip(`neigh show nud permanent dev ${own}`)],
+    [nft(`list table inet ${own}`), nft(`list chain inet incus pstrt.${own}`)],
+    readFileSync(`/proc/${dnsmasq.pid}/cmdline`, 'utf8') !== '',
+  ];
+  const refusal = (line: string): string => daemon.incus(line.split(' ')).stderr;
+  const run = (...lines: readonly string[]): void => lines.forEach((line) => ok(...line.split(' ')));
+  try {
+    for (const line of [
+      ...[
+        `link add ${own} address 02:00:00:00:00:01 mtu 1400 up type bridge`,
+        `link add ${port} mtu 1400 master ${own} up type veth peer name ${card}`,
+      ],
+      ...[`link set ${card} up`, `addr add 10.98.16.1/24 dev ${own}`, `route add 10.98.17.0/24 dev ${own}`],
+      ...[`route add 10.98.18.5/32 dev ${own}`, `neigh add proxy 10.98.16.50 dev ${own}`],
+      `neigh add 10.98.16.60 lladdr 02:00:00:00:00:60 dev ${own}`,
+    ])
+      ip(line);
+    execFileSync('sysctl', ['-qw', `net.ipv4.conf.${own}.forwarding=1`]);
+    nft(`add table inet ${own}; add chain inet ${own} pstrt.${own}; add chain inet incus pstrt.${own}`);
+    const before = state();
+
+    const bare = 'ipv4.address=none ipv6.address=none';
+    expect(refusal(`network create ${own} ${bare}`)).toContain('already exists');
+    expect(refusal(`network create hx${tag} ${bare} bridge.external_interfaces=${port}`)).toContain(`already a port of "${own}"`);
+    run(`network create ${own} --type=physical parent=${own} mtu=1300`, `network create shared --type=macvlan parent=${card}`);
+    run('launch bb guest');
+    for (const options of [
+      ...[`network=${own}`, 'network=shared', `nictype=bridged parent=${own} ipv4.routes=10.98.17.0/24`],
+      `nictype=routed parent=${own} ipv4.address=10.98.16.50`,
+    ])
+      run(`config device add guest n nic ${options}`, 'config device remove guest n');
+    const add = 'config device add guest n nic';
+    for (const options of [`network=${bridge} ipv4.routes=10.98.17.0/24`, 'nictype=routed ipv4.address=10.98.18.5'])
+      expect(refusal(`${add} ${options}`)).toContain('The host already has a route');
+    expect(refusal(`${add} nictype=routed parent=${own} ipv4.address=10.98.16.60`)).toContain('in use on parent network');
+    run('delete -f guest', 'network delete shared', `network delete ${own}`);
+    expect(state()).toEqual(before);
+  } finally {
+    dnsmasq.kill();
+    for (const name of [own, port]) spawnSync('ip', ['link', 'delete', name]);
+    spawnSync('nft', [`delete table inet ${own}; delete chain inet incus pstrt.${own}`]);
+  }
 });

@@ -7,6 +7,7 @@ import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instanc
 import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/host-interfaces.js';
 import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
+import { parseIp } from '@incus/drivers/network/ip-address.js';
 import { portName } from '@incus/drivers/network/ovn/ovn-names.js';
 import { type NicAttachment, NicAttachments } from '../networks/nic-attachments.port.js';
 import { Settings } from '../config/settings.js';
@@ -108,6 +109,7 @@ export class NicSpecs {
       ...base,
       ...{ limits, routes, parent: attachment.parent, mtu: base.mtu ?? attachment.mtu, hairpin: attachment.hairpin },
       rules: await this.networks.rules(instance.project, nic, reservation(instance, base.device, nic)),
+      ...(routes.length === 0 ? {} : { nextHops: fixedAddresses(nic) }),
       isolated: isTrue(nic['security.port_isolation']),
       ...(vlans === undefined ? {} : { vlans }),
     };
@@ -123,6 +125,9 @@ export class NicSpecs {
 }
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
+
+const fixedAddresses = (nic: Device): string[] =>
+  [nic['ipv4.address'] ?? '', nic['ipv6.address'] ?? ''].filter((address) => parseIp(address) !== undefined);
 
 /** The interface itself, or the VLAN of it that is asked for. @throws Fault `invalid` when the host does not have it */
 async function parentOf({ nictype, parent = '', vlan = '', gvrp = '' }: Device): Promise<Pick<NicSpec, 'parent' | 'parentVlan'>> {

@@ -17,10 +17,15 @@ export class NetworksHere {
   private readonly networks = new Map<number, NetworkRecord>();
   private readonly rules = new Map<number, NetworkRules>();
 
+  /** Called when a network is noted for the first time. */
+  onAdded: () => void = () => undefined;
+
   /** @param rules What its firewall was given besides. Default: as before. */
   note(network: NetworkRecord, rules?: NetworkRules): void {
+    const isNew = !this.networks.has(network.id);
     this.networks.set(network.id, network);
     if (rules !== undefined) this.rules.set(network.id, rules);
+    if (isNew) this.onAdded();
   }
 
   forget(id: number): void {

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
@@ -8,13 +9,13 @@ import type { View } from '@incus/db/store/store.js';
 const sharesInterface = (a: ConfigMap, b: ConfigMap): boolean =>
   a['parent'] === b['parent'] && (!a['vlan'] || !b['vlan'] || a['vlan'] === b['vlan']);
 
-/** A physical network has its interface on a member for itself. @throws Fault `invalid` */
+/** A physical network has its interface on a member for itself, unless that is a bridge on this server. @throws Fault `invalid` */
 export function requireFreeParent(
   view: View,
   member: string,
   { project, name, type, config }: Omit<NetworkRecord, 'id' | 'state' | 'members' | 'description'>,
 ): void {
-  if (type !== 'physical' || config['parent'] === 'none') return;
+  if (type !== 'physical' || config['parent'] === 'none' || existsSync(`/sys/class/net/${config['parent']}/bridge`)) return;
   const others = listNetworks(view, member, undefined).filter((other) => other.project !== project || other.name !== name);
   if (others.some((other) => other.members.some((one) => one.name === member) && sharesInterface(other.config, config)))
     throw invalid(`Parent interface ${quote(config['parent'] ?? '')} in use by another network`);

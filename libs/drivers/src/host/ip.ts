@@ -24,6 +24,17 @@ export async function ipShow(lines: readonly string[]): Promise<unknown[][]> {
   });
 }
 
+/** What `ip` says when an entry, or its interface, does not exist. */
+const IS_GONE = /No such process|No such file or directory|No such device|Cannot find device|table does not exist/;
+
+/** Deletes routes or neighbour entries. Tolerates one that is gone already, and no other error. @throws Fault `internal` */
+export async function ipDelete(lines: readonly string[]): Promise<void> {
+  for (const line of lines)
+    await ipBatch([line]).catch((error: unknown) => {
+      if (!(error instanceof Fault && IS_GONE.test(error.message))) throw error;
+    });
+}
+
 /** The interface by which this host reaches others; empty where there is none. */
 export async function uplinkOf(family: 4 | 6): Promise<string> {
   // Not in a batch: a default route there is always that of IPv4.

@@ -12,7 +12,7 @@ const SOL_SOCKET = 1;
 const SO_SNDTIMEO = 21;
 const IPPROTO_TCP = 6;
 const TCP_MD5SIG = 14;
-const PASSWORD_BYTES_MAX = 80;
+export const PASSWORD_BYTES_MAX = 80;
 
 /** `struct sockaddr_in` or `sockaddr_in6`. @param isMapped An IPv4 address as sockets for both families have it. */
 function socketAddress(host: string, port: number, isMapped = false): Buffer {
@@ -41,11 +41,16 @@ function setPassword(fd: number, neighbour: Buffer, password: string): void {
     throw new Fault('internal', `The kernel of this host cannot sign connections (TCP_MD5SIG): ${getSystemErrorName(-error)}`);
 }
 
-/** From now on the server takes connections of the neighbour only with the password. @throws Fault `internal` */
+/**
+ * From now on the server takes connections of the neighbour only with the password.
+ * @param password Empty: removes the password that was set. @throws Fault
+ */
 export function signConnection(server: Server, neighbour: string, password: string): void {
   const { fd } = (server as unknown as { readonly _handle: { readonly fd: number } })._handle;
   const bound = server.address();
   const isMapped = typeof bound === 'object' && bound?.family === 'IPv6';
+  // An IPv6 neighbour cannot reach an IPv4 listener, which would refuse its address.
+  if (!isMapped && neighbour.includes(':')) return;
   setPassword(fd, socketAddress(neighbour, 0, isMapped), password);
 }
 

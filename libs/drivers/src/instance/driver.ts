@@ -92,6 +92,8 @@ export interface NicSpec {
   readonly mtu: number | undefined;
   /** Networks that the host reaches through this interface, or through its bridge. */
   readonly routes: readonly string[];
+  /** Fixed addresses of a bridged NIC, at most one of each family: the next hops of its routes. Without one a route is on-link. */
+  readonly nextHops?: readonly string[];
   /** The host side is a port of Open vSwitch, for a logical port of OVN. */
   readonly ovnPort?: OvnPortSpec;
   /** What it may send and get. Default: everything. */

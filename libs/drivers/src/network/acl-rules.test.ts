@@ -13,7 +13,10 @@ describe('a rule in the words of nft', () => {
     [{ action: 'drop', protocol: 'tcp', destination_port: '22,80-90' }, ['iifname "br0" meta l4proto tcp th dport { 22, 80-90 } drop']],
     [{ protocol: 'udp', source_port: '53' }, ['iifname "br0" meta l4proto udp th sport { 53 } accept']],
     [{ protocol: 'icmp4', icmp_type: '8' }, ['iifname "br0" ip protocol icmp icmp type 8 accept']],
-    [{ protocol: 'icmp6', icmp_type: '1', icmp_code: '0' }, ['iifname "br0" ip6 nexthdr icmpv6 icmpv6 type 1 icmpv6 code 0 accept']],
+    [
+      { protocol: 'icmp6', icmp_type: '1', icmp_code: '0' },
+      ['iifname "br0" ip6 version 6 meta l4proto icmpv6 icmpv6 type 1 icmpv6 code 0 accept'],
+    ],
     [{ destination: '10.0.0.1/32,10.0.0.5-10.0.0.9' }, ['iifname "br0" ip daddr { 10.0.0.1/32, 10.0.0.5-10.0.0.9 } accept']],
     [
       { source: 'fd42::1,10.0.0.1', action: 'reject' },

@@ -84,7 +84,8 @@ function protocolMatch(rule: NetworkAclRule): string[] {
   if (protocol !== 'icmp4' && protocol !== 'icmp6') return [];
   const word = protocol === 'icmp4' ? 'icmp' : 'icmpv6';
   const field = (name: string, value = ''): string[] => (value === '' ? [] : [`${word} ${name} ${canonicalValue(value)}`]);
-  const family = protocol === 'icmp4' ? 'ip protocol icmp' : 'ip6 nexthdr icmpv6';
+  // `ip6 nexthdr` would miss packets with extension headers.
+  const family = protocol === 'icmp4' ? 'ip protocol icmp' : 'ip6 version 6 meta l4proto icmpv6';
   return [family, ...field('type', rule.icmp_type), ...field('code', rule.icmp_code)];
 }
 

@@ -7,6 +7,7 @@ import type { DnsmasqPaths } from './dnsmasq-args.js';
 import type { NicReservation } from './driver.js';
 import { parseLeaseFile } from './leases.js';
 import { parseRange, type IpRange } from './network-rules.js';
+import { unlessMissing } from './link-files.js';
 
 /** What is taken on a network, and by whom. */
 export interface Allocations {
@@ -57,11 +58,7 @@ export function allocateAddress(settings: BridgeSettings, family: IpFamily, hwad
   throw new Fault('internal', 'No available IP could not be found');
 }
 
-const orNothing = async <T>(read: Promise<T>, nothing: T): Promise<T> =>
-  read.catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return nothing;
-    throw error;
-  });
+const orNothing = async <T>(read: Promise<T>, nothing: T): Promise<T> => (await unlessMissing(read)) ?? nothing;
 
 /** Everything reserved or leased on a network, as its files have it. */
 export interface NetworkAddresses {

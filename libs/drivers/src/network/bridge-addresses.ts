@@ -2,17 +2,19 @@ import { invalid } from '@incus/base/fault.js';
 import { compareAddresses, type IpNetwork, parseCidr, parseIp } from '@incus/api/address.js';
 import { isTrueOrEmpty, listItems, quote } from '@incus/api/go-text.js';
 import { hostAddressError, isWithin } from '@incus/api/host-address.js';
+import { checkBgpPasswords } from './bgp-peers.js';
 
 type Config = Readonly<Record<string, string>>;
 
 /**
- * Refuses addresses of a bridge that could not work on its subnet. Apart from the checks of single values, because a network that
+ * Refuses addresses of a bridge that could not work on its subnet, and BGP passwords that are too long. Apart from the checks of single values, because a network that
  * has such addresses already still starts, and can be changed otherwise.
  *
  * @param former Its configuration so far, whose addresses are not judged again while its subnet stays.
  * @throws Fault `invalid` naming the key
  */
 export function checkBridgeAddresses(name: string, config: Config, former: Config = {}): void {
+  checkBgpPasswords(name, config, former);
   for (const family of ['ipv4', 'ipv6'] as const) {
     const own = `${family}.address`;
     const subnet = parseCidr(config[own] ?? '');

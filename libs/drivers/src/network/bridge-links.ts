@@ -58,6 +58,19 @@ const ipOf = (cidr: string): string | undefined => cidr.split('/')[0];
 
 const families = (settings: BridgeSettings): FamilySettings[] => [settings.ipv4, settings.ipv6].filter((family) => family !== undefined);
 
+/** What the daemon adds to a bridge: addresses and routes in canonical CIDR form, tunnels by name. */
+export interface BridgeParts {
+  readonly addresses: readonly string[];
+  readonly routes: readonly string[];
+  readonly tunnels: readonly string[];
+}
+
+export const wantedParts = (settings: BridgeSettings): BridgeParts => ({
+  addresses: families(settings).map((family) => formatCidr(family.gateway)),
+  routes: families(settings).flatMap((family) => family.routes.flatMap((route) => canonicalCidr(route) ?? [])),
+  tunnels: settings.tunnels.map(({ name }) => name),
+});
+
 /**
  * Commands that turn what is there into what is wanted, touching nothing that is right already: running instances keep
  * their traffic through an update.
@@ -72,8 +85,7 @@ export function bridgeBatch(name: string, settings: BridgeSettings, hwaddr: stri
   if (observed !== undefined && observed.hwaddr !== hwaddr) lines.push(`link set dev ${name} address ${hwaddr}`);
   if (observed?.up !== true) lines.push(`link set dev ${name} up`);
 
-  const wantedAddresses = families(settings).map((family) => formatCidr(family.gateway));
-  const wantedRoutes = families(settings).flatMap((family) => family.routes.flatMap((route) => canonicalCidr(route) ?? []));
+  const { addresses: wantedAddresses, routes: wantedRoutes } = wantedParts(settings);
   const addresses = observed?.addresses ?? [];
   const routes = observed?.routes ?? [];
   // IPv6 has an address only once, whatever its prefix, and keeps the other routes without it.

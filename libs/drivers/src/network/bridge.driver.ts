@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { access, chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
@@ -12,7 +12,8 @@ import { applyNft } from '../host/nft.js';
 import { readSysctl, setSysctl } from '../host/sysctl.js';
 import { withAddresses, withSubnets } from './automatic-subnets.js';
 import { pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
-import { bridgeBatch, createLine, observeLines, parseObserved, tunnelBatch, tunnelRemoval } from './bridge-links.js';
+import { bridgeBatch, createLine, observeLines, parseObserved, tunnelBatch, tunnelRemoval, wantedParts } from './bridge-links.js';
+import { BridgeOwnership } from './bridge-ownership.js';
 import { defaultDevice } from './tunnels.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
 import { canShareMac, checkBridgeConfig, checkNetworkName } from './bridge-rules.js';
@@ -26,6 +27,7 @@ import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, 
 import { convergeExternal, removeExternal } from './external-interfaces.js';
 import { interfaceState } from './interface-state.js';
 import { listLeases } from './leases.js';
+import { exists, unlessMissing } from './link-files.js';
 import { networkClearRuleset, rulesetOf } from './nft-network.js';
 
 type Config = Readonly<Record<string, string>>;
@@ -50,18 +52,12 @@ export interface BridgeDriverOptions {
 /** Of a server that is in no cluster, and of the first member. */
 const FIRST_MEMBER_ID = 1;
 
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
-
 /**
  * Managed Linux bridges with dnsmasq and nftables.
  *
  * 1. Work on one network never overlaps itself.
  * 2. The network's folder exists before anything else of it does, and goes last. So an interface of the right name
- *    without a folder is somebody else's, and is left alone.
+ *    without a folder is somebody else's, and is left alone. {@link BridgeOwnership} decides the other cases.
  * 3. Nothing is kept in memory between calls: what is there is read from the host.
  */
 export class BridgeDriver implements NetworkDriver {
@@ -99,7 +95,7 @@ export class BridgeDriver implements NetworkDriver {
     return this.alone(network.name, async () => {
       this.validate(network.name, network.config);
       const settings = bridgeSettings(network.name, network.config);
-      const isNew = await this.claim(network.name);
+      const isNew = await this.claim(network.name, settings.hwaddr ?? (await this.stableMac(network)));
       await Undo.run(async (undo) => {
         if (isNew) undo.add('remove the incomplete network', () => this.removeNow(network.name));
         if (isNew || canShareMac(network.config)) await writeFile(this.ownMacMark(network.name), '');
@@ -186,13 +182,11 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   /** @returns whether the network is new to this host. @throws Fault when the interface is somebody else's. */
-  private async claim(name: string): Promise<boolean> {
+  private async claim(name: string, hwaddr: string): Promise<boolean> {
     const folder = this.folder(name);
     const known = await exists(folder);
     const taken = await exists(`/sys/class/net/${name}`);
-    if (taken && !(known && (await exists(`/sys/class/net/${name}/bridge`)))) {
-      throw alreadyExists(name);
-    }
+    if (taken && !(await this.ownership(name).ownsLink(hwaddr))) throw alreadyExists(name);
     await mkdir(folder, { recursive: true });
     // Also one that was made under another umask: dnsmasq's own user has to get through.
     await chmod(folder, 0o711);
@@ -205,13 +199,19 @@ export class BridgeDriver implements NetworkDriver {
     const hwaddr = settings.hwaddr ?? (await this.stableMac(network));
     const isNew = !(await exists(`/sys/class/net/${name}`));
     if (isNew) await ipBatch([createLine(name, hwaddr)]);
+    const [ownership, wanted] = [this.ownership(name), wantedParts(settings)];
+    await ownership.markLink();
     await this.setInterfaceSysctls(name, settings);
     // Looked at only now: turning IPv6 off takes its addresses along.
-    const observed = isNew ? undefined : await this.observe(name);
+    const present = isNew ? undefined : await this.observe(name);
+    const observed = present && (await ownership.ownPart(present, wanted));
+    const former = observed && { ...observed.bridge, tunnels: observed.ports.map((port) => port.name) };
+    await ownership.record(hwaddr, wanted, former ?? wanted);
     const tunnels = tunnelBatch(name, settings, observed?.ports ?? [], await defaultDevice(settings.tunnels));
     const links = bridgeBatch(name, settings, hwaddr, observed?.bridge);
     await Promise.all([ipBatch(links), applyNft(rulesetOf(network)), this.enableForwarding(settings)]);
     await addLinks(tunnels);
+    await ownership.record(hwaddr, wanted);
     await convergeExternal(name, settings.externalInterfaces, `${this.folder(name)}/external.json`, this.warn);
     await this.letBack(network, settings);
     await this.convergeDnsmasq(name, settings, reservations, isNew);
@@ -309,13 +309,16 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   private async stopNow(name: string): Promise<void> {
-    // Never anything but a bridge, whatever the caller believes to have created.
-    const link = (await exists(`/sys/class/net/${name}/bridge`)) && (await exists(this.folder(name)));
+    // Firewall chains of this name would belong to another daemon on the host.
+    if (!(await exists(this.folder(name)))) return;
+    const ownership = this.ownership(name);
+    const link = await ownership.ownsLink();
     const removeLink = async (): Promise<void> => {
       if (!link) return;
       const ports = await readdir(`/sys/class/net/${name}/brif`);
       const observed = ports.some((port) => port.startsWith(`${name}-`)) ? await this.observe(name) : undefined;
-      await ipBatch([...tunnelRemoval(name, observed?.ports ?? []), `link del dev ${name}`]);
+      const own = observed && (await ownership.ownPart(observed));
+      await ipBatch([...tunnelRemoval(name, own?.ports ?? []), `link del dev ${name}`]);
     };
     // The kernel takes tens of milliseconds to let go of an interface; the rest is done meanwhile.
     const outcomes = await Promise.allSettled([removeLink(), this.dnsmasq(name).stop(), applyNft(networkClearRuleset(name))]);
@@ -345,6 +348,10 @@ export class BridgeDriver implements NetworkDriver {
    */
   private ownMacMark(name: string): string {
     return `${this.folder(name)}/own-mac`;
+  }
+
+  private ownership(name: string): BridgeOwnership {
+    return new BridgeOwnership(name, this.folder(name));
   }
 
   private folder(name: string): string {
@@ -394,7 +401,7 @@ function readLeaseFile(paths: DnsmasqPaths): string {
 
 /** The account dnsmasq drops to, as the stock daemon picks it. */
 async function unprivilegedUser(): Promise<DnsmasqUser> {
-  const [passwd, group] = await Promise.all(['/etc/passwd', '/etc/group'].map((path) => readFile(path, 'utf8').catch(() => '')));
+  const [passwd, group] = await Promise.all(['/etc/passwd', '/etc/group'].map((path) => unlessMissing(readFile(path, 'utf8'))));
   const first = (file: string | undefined, names: readonly string[]): string | undefined =>
     names.find((name) => (file ?? '').split('\n').some((line) => line.startsWith(`${name}:`)));
   return { user: first(passwd, ['incus', 'nobody']), group: first(group, ['incus', 'nogroup']) };

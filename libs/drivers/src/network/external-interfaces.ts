@@ -1,17 +1,20 @@
 import { rm } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
+import { quote } from '@incus/api/go-text.js';
 import { ipBatch, ipShow } from '../host/ip.js';
 import { readNote, writeNote } from '../host/note-file.js';
 import { hostInterfaceType } from './host-interfaces.js';
 import type { ExternalInterface } from './bridge-settings.js';
 import type { IpLink } from './interface-state.js';
-import { createVlan } from './vlan-links.js';
+import { createVlan, isOwnVlan } from './vlan-links.js';
 
 /** An interface we made a port of the bridge. The file is how a later run knows what to give back. */
 interface Attached {
   readonly name: string;
   /** We made it (a VLAN), so we take it away. */
   readonly created: boolean;
+  /** See {@link isOwnVlan}. */
+  readonly isMarked?: boolean;
 }
 
 async function readAttached(path: string): Promise<Attached[]> {
@@ -43,10 +46,10 @@ export function assertUsable(bridge: string, wanted: ExternalInterface, link: Ip
   }
 }
 
-async function detach(bridge: string, { name, created }: Attached): Promise<void> {
+async function detach(bridge: string, { name, created, isMarked }: Attached): Promise<void> {
   const link = await inspect(name);
   if (link === undefined) return;
-  if (created) await ipBatch([`link del dev ${name}`]);
+  if (created && (await isOwnVlan(name, isMarked))) await ipBatch([`link del dev ${name}`]);
   else if (link.master === bridge) await ipBatch([`link set dev ${name} nomaster`]);
 }
 
@@ -78,9 +81,11 @@ export async function convergeExternal(
     }
     const known = attached.some((other) => other.name === name);
     if (link !== undefined) assertUsable(bridge, entry, link);
+    if (!known && link?.master !== undefined && link.master !== bridge)
+      throw new Fault('internal', `External interface ${quote(name)} is already a port of ${quote(link.master)}. Detach it there first`);
     // Recorded before it is made: after a crash in between, removing what is not there is harmless.
     if (!known) {
-      attached.push({ name, created: link === undefined });
+      attached.push({ name, created: link === undefined, isMarked: true });
       await writeAttached(statePath, attached);
     }
     if (link === undefined && vlan !== undefined)

@@ -1,4 +1,6 @@
-import { access, readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
+import { ipBatch } from '../host/ip.js';
+import { exists, linkAttribute } from './link-files.js';
 
 /** Interface types of unmanaged networks in `GET /1.0/networks`. */
 export type HostInterfaceType = 'loopback' | 'bridge' | 'vlan' | 'physical' | 'bond' | 'unknown';
@@ -8,20 +10,15 @@ export interface HostInterface {
   readonly type: HostInterfaceType;
 }
 
+const IFF_UP = 0x1;
 const IFF_LOOPBACK = 0x8;
 const SYSFS = '/sys/class/net';
-
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
 
 /** Undefined when there is no such interface. */
 export async function hostInterfaceType(name: string): Promise<HostInterfaceType | undefined> {
   if (!/^[-_a-zA-Z0-9.@:]{1,15}$/.test(name) || name === '.' || name === '..') return undefined;
   const folder = `${SYSFS}/${name}`;
-  const flags = await readFile(`${folder}/flags`, 'utf8').catch(() => undefined);
+  const flags = await linkAttribute(name, 'flags');
   if (flags === undefined) return undefined;
   if ((Number(flags) & IFF_LOOPBACK) !== 0) return 'loopback';
   if (await exists(`${folder}/bridge`)) return 'bridge';
@@ -30,12 +27,17 @@ export async function hostInterfaceType(name: string): Promise<HostInterfaceType
   return (await exists(`${folder}/bonding`)) ? 'bond' : 'unknown';
 }
 
+/** For the parent of macvlan and ipvlan interfaces, which have no traffic while it is down. It stays up afterwards. */
+export async function bringUp(name: string): Promise<void> {
+  if ((Number(await linkAttribute(name, 'flags')) & IFF_UP) === 0) await ipBatch([`link set dev ${name} up`]);
+}
+
 /** All interfaces of the host in the kernel's order, without the host ends of veth pairs: there may be thousands. */
 export async function hostInterfaces(): Promise<HostInterface[]> {
   const names = (await readdir(SYSFS)).filter((name) => !name.startsWith('veth'));
   const found = await Promise.all(
     names.map(async (name) => {
-      const index = await readFile(`${SYSFS}/${name}/ifindex`, 'utf8').catch(() => '0');
+      const index = (await linkAttribute(name, 'ifindex')) ?? '0';
       return { name, index: Number(index), type: await hostInterfaceType(name) };
     }),
   );

@@ -3,6 +3,7 @@ import { notFound } from '@incus/base/fault.js';
 import type { NetworkState, NetworkStateAddress } from '@incus/api/network.js';
 import { ipShow } from '../host/ip.js';
 import { isInterfaceName } from '@incus/api/value-checks.js';
+import { unlessMissing } from './link-files.js';
 
 /** What `ip -s -d -j addr show` says about one interface, as far as it is used. */
 export interface IpLink {
@@ -57,7 +58,7 @@ async function bridgeState(name: string): Promise<NetworkState['bridge']> {
     forward_delay: Number(read['forward_delay'] ?? 0),
     vlan_default: Number(read['default_pvid'] ?? 0),
     vlan_filtering: read['vlan_filtering'] === '1',
-    upper_devices: await readdir(`${folder}/brif`).catch(() => []),
+    upper_devices: (await unlessMissing(readdir(`${folder}/brif`))) ?? [],
   };
 }
 

@@ -13,10 +13,13 @@ describe('network ruleset', () => {
       bridgeSettings('br0', { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'fd42::1/64', 'ipv4.nat': 'true', 'ipv6.nat': 'true' }),
     );
     expect(script.startsWith(networkClearRuleset('br0'))).toBe(true);
-    expect(script.slice(networkClearRuleset('br0').length)).toBe(`table inet incus {
+    expect(script.slice(networkClearRuleset('br0').length)).toBe(`add element inet incus bridges { "br0" }
+table inet incus {
   chain pstrt.br0 {
     type nat hook postrouting priority 100; policy accept;
+    ip saddr 10.1.2.0/24 oifname @bridges accept
     ip saddr 10.1.2.0/24 ip daddr != 10.1.2.0/24 masquerade
+    ip6 saddr fd42::/64 oifname @bridges accept
     ip6 saddr fd42::/64 ip6 daddr != fd42::/64 masquerade
   }
   chain fwd.br0 {

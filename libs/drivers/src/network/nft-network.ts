@@ -8,6 +8,11 @@ import type { NetworkSpec } from './driver.js';
 /** Shared by every network of the host, and with the stock daemon: only ever touch chains by their full name. */
 export const NFT_TABLE = 'incus';
 
+/** The set of managed bridges that have an address, named as in Incus. Traffic between them is routed without NAT. */
+const BRIDGES = 'bridges';
+
+const membership = (verb: 'add' | 'delete', name: string): string => `${verb} element inet ${NFT_TABLE} ${BRIDGES} { "${name}" }`;
+
 /** Of a network: its own, those of access lists and of forwards. A chain comes after the ones jumping to it. */
 const CHAINS = ['fwd', 'pstrt', 'in', 'out', 'aclin', 'aclout', 'aclfwd', 'acl', 'fwdprert', 'fwdout', 'fwdpstrt'] as const;
 
@@ -34,7 +39,7 @@ function natRules(word: 'ip' | 'ip6', family: FamilySettings | undefined): strin
   if (family === undefined || family.nat === 'off') return [];
   const subnet = formatCidr(family.subnet);
   const target = family.nat === 'masquerade' ? 'masquerade' : `snat ${word} to ${formatIp(family.nat)}`;
-  return [`${word} saddr ${subnet} ${word} daddr != ${subnet} ${target}`];
+  return [`${word} saddr ${subnet} oifname @${BRIDGES} accept`, `${word} saddr ${subnet} ${word} daddr != ${subnet} ${target}`];
 }
 
 function forwardRules(name: string, word: 'ip' | 'ip6', family: FamilySettings | undefined): string[] {
@@ -109,6 +114,7 @@ export function networkRuleset(
 ): string {
   const { ipv4, ipv6 } = settings;
   const lines = clearLines(name);
+  if (ipv4 !== undefined || ipv6 !== undefined) lines.push(membership('add', name));
   const nat = [...natRules('ip', ipv4), ...natRules('ip6', ipv6)];
   const access = more.policy === undefined ? [] : accessRules(name, more.policy);
   const body = [...access, ...forwardRulesets(name, more.forwards ?? { dnat: [], snat: [] })];
@@ -132,8 +138,13 @@ export function rulesetOf({ name, config, acls = [], forwards = [] }: NetworkSpe
 /** Everything any feature hung on the network. The table stays, as with the stock daemon: others may be using it. */
 export const networkClearRuleset = (name: string): string => `${clearLines(name).join('\n')}\n`;
 
-const clearLines = (name: string): string[] =>
-  dropChains(
+const clearLines = (name: string): string[] => [
+  ...dropChains(
     'inet',
     CHAINS.map((prefix) => `${prefix}.${name}`),
-  );
+  ),
+  `add set inet ${NFT_TABLE} ${BRIDGES} { type ifname; }`,
+  // Deleting an element that is not there would fail.
+  membership('add', name),
+  membership('delete', name),
+];

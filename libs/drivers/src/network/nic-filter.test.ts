@@ -12,6 +12,7 @@ describe('NIC filter', () => {
     type filter hook input priority -200; policy accept;
     iifname "veth1234" ether saddr != 10:66:6a:00:00:0a drop
     iifname "veth1234" ether type arp arp saddr ether != 10:66:6a:00:00:0a drop
+    iifname "veth1234" ether type ip6 icmpv6 type 136 @nh,48,8 != 58 drop
     iifname "veth1234" ether type ip6 icmpv6 type 136 @nh,528,48 != 0x10666a00000a drop
   }
   chain fwd.proj_web1.eth0 {`);

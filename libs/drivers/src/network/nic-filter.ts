@@ -100,11 +100,15 @@ function prefixHex(net: IpInterface): string {
 const setOf = (nets: readonly IpInterface[]): string =>
   `{ ${nets.map((net) => (net.prefix === (net.address.family === 4 ? 32 : 128) ? formatIp(net.address) : formatCidr(networkOf(net)))).join(', ')} }`;
 
-/** `@nh,528,48` is the link-layer address in a neighbour advertisement, `@nh,384,…` the address it claims. */
+/**
+ * `@nh,528,48` is the link-layer address in a neighbour advertisement, `@nh,384,…` the address it claims. Extension headers would move
+ * both, so an advertisement whose next header (`@nh,48,8`) is not ICMPv6 is dropped.
+ */
 function macRules(from: string, hwaddr: string): string[] {
   return [
     `${from} ether saddr != ${hwaddr} drop`,
     `${from} ether type arp arp saddr ether != ${hwaddr} drop`,
+    `${from} ether type ip6 icmpv6 type 136 @nh,48,8 != 58 drop`,
     `${from} ether type ip6 icmpv6 type 136 @nh,528,48 != 0x${hwaddr.replaceAll(':', '')} drop`,
   ];
 }

@@ -1,4 +1,4 @@
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/go-text.js';
@@ -6,11 +6,13 @@ import { networkNameError, requireName } from '@incus/api/names.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
 import { ipBatch } from '../host/ip.js';
 import { readNote, writeNote } from '../host/note-file.js';
+import { checkBgpPasswords } from './bgp-peers.js';
 import type { NetworkDriver, NetworkSpec, NicReservation, ReservedAddresses } from './driver.js';
-import { hostInterfaceType, vlanInterfaceName } from './host-interfaces.js';
+import { bringUp, hostInterfaceType, vlanInterfaceName } from './host-interfaces.js';
 import { interfaceState } from './interface-state.js';
+import { exists } from './link-files.js';
 import { checkParentConfig, checkUplinkRanges, type ParentNetworkType } from './parent-rules.js';
-import { createVlan } from './vlan-links.js';
+import { createVlan, isOwnVlan, requireSameVlan } from './vlan-links.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -19,9 +21,13 @@ interface Changed {
   readonly name: string;
   /** A VLAN that did not exist before. */
   readonly isMade: boolean;
+  /** See {@link isOwnVlan}. */
+  readonly isMarked?: boolean;
   /** That it had before; undefined: not changed. */
   readonly mtu?: number;
 }
+
+const NOTE = 'parent.json';
 
 /** The interface that such a network is. */
 export const parentInterface = ({ parent = '', vlan = '' }: Config): string => (vlan === '' ? parent : vlanInterfaceName(parent, vlan));
@@ -47,7 +53,8 @@ export class ParentDriver implements NetworkDriver {
     checkParentConfig(this.type, name, config);
   }
 
-  validateAddresses(_name: string, config: Config): void {
+  validateAddresses(name: string, config: Config, former?: Config): void {
+    checkBgpPasswords(name, config, former);
     checkUplinkRanges(config);
   }
 
@@ -65,6 +72,7 @@ export class ParentDriver implements NetworkDriver {
     // An uplink that only other members are connected to.
     if (this.type === 'physical' && parent === 'none') return;
     if ((await hostInterfaceType(parent)) === undefined) throw new Fault('internal', `Parent interface ${quote(parent)} not found`);
+    if (this.type === 'macvlan') await bringUp(parent);
     if (this.type !== 'physical') return;
     const known = await this.changed(name);
     try {
@@ -82,11 +90,14 @@ export class ParentDriver implements NetworkDriver {
     if (isOther) await this.giveBack(name);
     const changed = isOther ? undefined : known;
     const isThere = (await hostInterfaceType(interfaceName)) !== undefined;
+    const link = { name: interfaceName, parent, id: Number(vlan), gvrp: isTrue(config['gvrp']) };
+    if (isThere && vlan !== '') await requireSameVlan(link);
     const former = changed?.mtu ?? (mtu !== '' && isThere ? await mtuOf(interfaceName) : undefined);
-    const isMade = changed?.isMade === true || !isThere;
+    const isMade = !isThere || (changed?.isMade === true && (await isOwnVlan(interfaceName, changed.isMarked)));
+    const isMarked = !isThere || changed?.isMarked === true;
     if (isMade || former !== undefined)
-      await this.note(name, { name: interfaceName, isMade, ...(former === undefined ? {} : { mtu: former }) });
-    if (!isThere) await createVlan({ name: interfaceName, parent, id: Number(vlan), gvrp: isTrue(config['gvrp']) });
+      await this.note(name, { name: interfaceName, isMade, isMarked, ...(former === undefined ? {} : { mtu: former }) });
+    if (!isThere) await createVlan(link);
     if (mtu !== '') await ipBatch([`link set dev ${interfaceName} mtu ${Number(mtu)}`]);
   }
 
@@ -133,22 +144,28 @@ export class ParentDriver implements NetworkDriver {
 
   /** Safe to repeat, and where nothing was changed. */
   private async giveBack(network: string): Promise<void> {
+    if (!(await exists(this.file(network)))) return;
     const changed = await this.changed(network);
-    if (changed === undefined) return;
-    if ((await hostInterfaceType(changed.name)) !== undefined) {
-      if (changed.isMade) await ipBatch([`link delete dev ${changed.name}`]);
+    if (changed !== undefined && (await hostInterfaceType(changed.name)) !== undefined) {
+      if (changed.isMade && (await isOwnVlan(changed.name, changed.isMarked))) await ipBatch([`link delete dev ${changed.name}`]);
       else if (changed.mtu !== undefined) await ipBatch([`link set dev ${changed.name} mtu ${changed.mtu}`]);
     }
     await rm(join(this.networksDir, network), { recursive: true, force: true });
   }
 
   private file(network: string): string {
-    return join(this.networksDir, network, 'parent.json');
+    return join(this.networksDir, network, NOTE);
   }
 
+  /** The directory never exists without the note: an empty one would claim a bridge of the same name as a managed one. */
   private async note(network: string, changed: Changed): Promise<void> {
-    await mkdir(join(this.networksDir, network), { recursive: true, mode: 0o711 });
-    await writeNote(this.file(network), changed);
+    const dir = join(this.networksDir, network);
+    if (await exists(dir)) return writeNote(this.file(network), changed);
+    // No network can have a name with a colon.
+    const draft = `${dir}:new`;
+    await mkdir(draft, { recursive: true, mode: 0o711 });
+    await writeNote(join(draft, NOTE), changed);
+    await rename(draft, dir);
   }
 
   private changed(network: string): Promise<Changed | undefined> {

@@ -77,7 +77,8 @@ async function applyNetwork(client: IncusClient, { Project: projectName, ...netw
   const where = `local member network ${quoted(network.name)} in project ${quoted(projectName)}`;
   const url = path`/1.0/networks/${network.name}`;
   const found = await existing(project.get<Network>(url));
-  if (found === undefined) {
+  // An interface of the host is listed too, and a physical network may take its name.
+  if (found === undefined || !found.value.managed) {
     await attempt(`Failed to create ${where}`, project.post('/1.0/networks', network));
     return;
   }

@@ -1,5 +1,7 @@
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { canonicalValue } from '@incus/drivers/network/canonical-values.js';
 
 /** A neighbour that is told which addresses are reached through this member. */
 export interface BgpPeer {
@@ -12,14 +14,27 @@ export interface BgpPeer {
 
 const HOLD_TIME = 180;
 
-/** Neighbours of all networks; one that several networks name is one. */
-export function bgpPeers(view: View, member: string): BgpPeer[] {
+/**
+ * Neighbours of all networks. A neighbour that several networks name has one session, which is signed if any of them has a password.
+ * An evacuated member has none.
+ * @param onConflict Called for a neighbour that two networks describe differently.
+ */
+export function bgpPeers(view: View, member: string, onConflict: (address: string) => void): BgpPeer[] {
+  if (isEvacuated(view, member)) return [];
   const peers = new Map<string, BgpPeer>();
-  for (const network of listNetworks(view, member, undefined)) for (const peer of peersOf(network)) peers.set(peer.address, peer);
+  for (const peer of listNetworks(view, member, undefined).flatMap(peersOf)) {
+    const other = peers.get(peer.address);
+    if (other !== undefined && JSON.stringify(other) !== JSON.stringify(peer)) onConflict(peer.address);
+    peers.set(peer.address, { ...peer, password: peer.password || (other?.password ?? '') });
+  }
   return [...peers.values()];
 }
 
-function peersOf({ state, config }: NetworkRecord): BgpPeer[] {
+/** Not during the evacuation: instances that still run here need their routes. */
+export const isEvacuated = (view: View, member: string): boolean =>
+  listNodes(view).some(({ name, state }) => name === member && state === 'evacuated');
+
+export function peersOf({ state, config }: NetworkRecord): BgpPeer[] {
   if (state !== 'created') return [];
   const names = new Set(Object.keys(config).flatMap((key) => /^bgp\.peers\.([^.]+)\.address$/.exec(key)?.[1] ?? []));
   return [...names].flatMap((name): BgpPeer[] => {
@@ -27,7 +42,12 @@ function peersOf({ state, config }: NetworkRecord): BgpPeer[] {
     // Keys are set one by one: a neighbour counts when it is complete.
     if (get('address') === '' || get('asn') === '') return [];
     return [
-      { address: get('address'), asn: Number(get('asn')), password: get('password'), holdTime: Number(get('holdtime')) || HOLD_TIME },
+      {
+        address: canonicalValue(get('address')),
+        asn: Number(get('asn')),
+        password: get('password'),
+        holdTime: Number(get('holdtime')) || HOLD_TIME,
+      },
     ];
   });
 }

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { isTrue, listItems } from '@incus/api/go-text.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
@@ -8,6 +8,8 @@ import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { devicesOn } from '../network-devices.js';
+import { NetworksHere } from '../networks-here.js';
+import { isEvacuated, peersOf } from './bgp-peers.js';
 
 /** An address or a network that is reached through this member. */
 export interface BgpPrefix {
@@ -23,15 +25,31 @@ export class BgpPrefixes {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
+    @Inject(NetworksHere) private readonly here: NetworksHere,
   ) {}
+
+  /** The list also changes without a commit: when a bridge comes up after a failure. */
+  onNetworkUp(listener: () => void): void {
+    this.here.onAdded = listener;
+  }
 
   list(): BgpPrefix[] {
     return this.store.readNow((view) => {
-      const networks = listNetworks(view, this.member(), undefined).filter(
-        ({ type, state }) => (type === 'bridge' || type === 'ovn') && state === 'created',
-      );
-      return [...networks.flatMap((network) => [...subnets(network), ...this.forwards(view, network)]), ...this.routes(view, networks)];
+      if (isEvacuated(view, this.member())) return [];
+      const networks = listNetworks(view, this.member(), undefined).filter((network) => this.isReachable(network));
+      // As in Incus, the subnets of a bridge without peers are private. Forwards and external routes are public by their nature.
+      const isPublic = (network: NetworkRecord): boolean => network.type === 'ovn' || peersOf(network).length > 0;
+      return [
+        ...networks.flatMap((network) => [...(isPublic(network) ? subnets(network) : []), ...this.forwards(view, network)]),
+        ...this.routes(view, networks),
+      ];
     });
+  }
+
+  /** A bridge is reached through this member, an OVN network through its uplink. */
+  private isReachable({ id, type, state, config }: NetworkRecord): boolean {
+    if (state !== 'created') return false;
+    return type === 'bridge' ? this.here.find(id) !== undefined : type === 'ovn' && config['network'] !== 'none';
   }
 
   private forwards(view: View, { id, config }: NetworkRecord): BgpPrefix[] {

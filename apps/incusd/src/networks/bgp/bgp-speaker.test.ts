@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { pino } from 'pino';
+import { setNodeState } from '@incus/db/repositories/nodes.repository.js';
 import { freePort } from '../../../../../test/fixtures/free-port.js';
 import { NetworksSlice } from '../../../../../test/fixtures/networks-slice.js';
 import { encodeOpen, KEEPALIVE } from './bgp-message.js';
@@ -10,6 +11,8 @@ import { BgpSpeaker } from './bgp-speaker.js';
 
 const NEIGHBOUR = '127.0.0.2';
 const LONGER_THAN_A_RETRY_MS = 30_000;
+
+const PEER = 'bgp.peers.r';
 
 /** Connects to nobody: the test decides when that fails. */
 class TestSpeaker extends BgpSpeaker {
@@ -28,6 +31,7 @@ beforeEach(async () => {
   slice = await NetworksSlice.start();
   const config = { 'ipv4.address': '10.1.0.1/24', 'ipv6.address': 'none', 'bgp.peers.r.address': NEIGHBOUR, 'bgp.peers.r.asn': '65001' };
   await slice.ok('POST', '/1.0/networks', { name: 'br0', config });
+  await slice.sql(`INSERT INTO config (id, key, value) VALUES (1000, 'core.bgp_asn', '65000')`);
   speaker = new TestSpeaker(slice.store, () => 'none', slice.service(BgpPrefixes), pino({ level: 'silent' }));
   port = await freePort();
   jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate', 'performance', 'Date', 'hrtime'] });
@@ -69,4 +73,36 @@ test.each(['before', 'after'] as const)('a neighbour that calls is not called, w
   while (state() === 'established') await soon();
   jest.advanceTimersByTime(LONGER_THAN_A_RETRY_MS);
   expect(speaker.calls).toHaveLength(2);
+});
+
+const announced = (): string[] => speaker.describe().prefixes.map(({ prefix }) => prefix);
+
+test('a bridge without peers is not announced, and an evacuated member has neither routes nor sessions', async () => {
+  jest.useRealTimers();
+  await slice.ok('POST', '/1.0/networks', { name: 'br1', config: { 'ipv4.address': '10.2.0.1/24', 'ipv6.address': 'none' } });
+  expect(announced()).toEqual(['10.1.0.0/24']);
+  const socket = await called();
+  await Promise.all([once(socket.resume(), 'close'), slice.store.transaction(async (tx) => setNodeState(tx, 1, 'evacuated'))]);
+  expect(announced()).toEqual([]);
+});
+
+test('a neighbour that has restarted gets a new session at once', async () => {
+  const old = await called();
+  const [, fresh] = await Promise.all([once(old.resume(), 'close'), called()]);
+  while (state() !== 'established') await soon();
+  expect(fresh.destroyed).toBe(false);
+  fresh.destroy();
+});
+
+test('a password of 81 bytes is refused; if one is stored, the neighbour gets no session until it is removed', async () => {
+  jest.useRealTimers();
+  const [key, password] = [`${PEER}.password`, 'x'.repeat(81)];
+  expect((await slice.ask('PATCH', '/1.0/networks/br0', { config: { [key]: password } })).error).toContain('at most 80 bytes');
+  await slice.sql(`INSERT INTO networks_config (id, network_id, key, value) SELECT 1000, id, '${key}', '${password}' FROM networks`);
+  await slice.ok('PATCH', '/1.0/networks/br0', { config: { 'user.note': 'unrelated' } });
+  const socket = connect({ host: '127.0.0.1', port, localAddress: NEIGHBOUR });
+  await once(socket.resume(), 'close');
+  expect(socket.bytesRead).toBe(0);
+  for (const value of ['secret', '']) await slice.ok('PATCH', '/1.0/networks/br0', { config: { [key]: value } });
+  (await called()).destroy();
 });

@@ -34,11 +34,14 @@ interface Neighbour {
   retry: NodeJS.Timeout | undefined;
   /** What was last said about it in the log. */
   trouble: string;
+  /** The listener demands its password. */
+  isSigned: boolean;
 }
 
 /** What may change neighbours or routes. */
 const TABLES: ReadonlySet<string> = new Set([
   'config',
+  'nodes',
   'networks',
   'networks_config',
   'networks_forwards',
@@ -55,6 +58,8 @@ export class BgpSpeaker {
   private config: ConfigMap = {};
   private server: Server | undefined;
   private readonly neighbours = new Map<string, Neighbour>();
+  /** Problems of the configuration that are in the log already. */
+  private readonly reported = new Set<string>();
   private unwatch: (() => void) | undefined;
   /** Neighbours that kept the routes while the daemon was away are told that they still hold. */
   private readonly startedAt = Date.now();
@@ -73,6 +78,7 @@ export class BgpSpeaker {
     if (!config['core.bgp_address'] || this.unwatch !== undefined) return;
     const follow = (): void =>
       void this.followAll().catch((error: unknown) => this.log.error({ err: error }, 'could not follow the BGP configuration'));
+    this.prefixes.onNetworkUp(() => queueMicrotask(() => this.unwatch !== undefined && follow()));
     this.unwatch = this.store.watch((commit: Commit) => void (commit.changes.some(({ table }) => TABLES.has(table)) && follow()), {
       onGap: follow,
     });
@@ -141,20 +147,43 @@ export class BgpSpeaker {
 
   /** Neighbours and routes as the database has them. */
   private follow(): void {
-    const wanted = new Map(this.store.readNow((view) => bgpPeers(view, this.member())).map((peer) => [peer.address, peer]));
+    const onConflict = (address: string): void =>
+      this.warnOnce(address, 'networks have different settings for one BGP neighbour; make them equal');
+    const wanted = new Map(this.store.readNow((view) => bgpPeers(view, this.member(), onConflict)).map((peer) => [peer.address, peer]));
     for (const [address, neighbour] of this.neighbours) {
       if (JSON.stringify(wanted.get(address)) === JSON.stringify(neighbour.peer)) continue;
       this.neighbours.delete(address);
       drop(neighbour, ERRORS.peerRemoved);
+      if (neighbour.isSigned) this.setPassword(address, '');
     }
     for (const [address, peer] of wanted) {
       if (this.neighbours.has(address)) continue;
-      const neighbour: Neighbour = { peer, sessions: [], retry: undefined, trouble: '' };
+      const isSigned = peer.password !== '' && this.setPassword(address, peer.password);
+      const neighbour: Neighbour = { peer, sessions: [], retry: undefined, trouble: '', isSigned };
       this.neighbours.set(address, neighbour);
-      if (this.server !== undefined && peer.password !== '') signConnection(this.server, peer.address, peer.password);
       void this.call(neighbour);
     }
-    for (const { sessions } of this.neighbours.values()) for (const session of sessions) session.announce(this.routes(session));
+    const sessions = [...this.neighbours.values()].flatMap((neighbour) => neighbour.sessions);
+    const prefixes = sessions.length === 0 ? [] : this.prefixes.list();
+    for (const session of sessions) session.announce(this.routes(session, prefixes));
+  }
+
+  /** @returns Whether the listener took it. A failure concerns this neighbour only. */
+  private setPassword(address: string, password: string): boolean {
+    if (this.server === undefined) return false;
+    try {
+      signConnection(this.server, address, password);
+      return true;
+    } catch (error) {
+      this.log.error({ err: error, neighbour: address }, 'could not change the password of a BGP neighbour; it gets no session');
+      return false;
+    }
+  }
+
+  private warnOnce(subject: string, message: string): void {
+    if (this.reported.has(subject)) return;
+    this.reported.add(subject);
+    this.log.warn({ subject }, message);
   }
 
   private async listen({ address }: Identity): Promise<Server> {
@@ -168,8 +197,8 @@ export class BgpSpeaker {
 
   private answer(socket: Socket): void {
     const neighbour = this.neighbours.get((socket.remoteAddress ?? '').replace(/^::ffff:/, ''));
-    // Strangers are told nothing.
-    if (neighbour === undefined) socket.destroy();
+    // Strangers are told nothing, and a neighbour with a password never gets an unsigned session.
+    if (neighbour === undefined || (neighbour.peer.password !== '' && !neighbour.isSigned)) socket.destroy();
     else this.begin(neighbour, socket, false);
   }
 
@@ -205,12 +234,17 @@ export class BgpSpeaker {
     const { asn, routerId } = this.identity;
     const { peer } = neighbour;
     const isRestarting = Date.now() - this.startedAt < RESTART_MS;
+    // A neighbour that calls although it has a session has restarted and lost that session (RFC 4724, 4.2).
+    const stale = isOutgoing ? [] : neighbour.sessions.filter(({ state }) => state === 'established');
     const events: SessionEvents = {
-      opened: (session) => this.isChosen(neighbour, session),
+      opened: (session) => {
+        for (const old of stale) old.close();
+        return this.isChosen(neighbour, session);
+      },
       established: (session) => {
         neighbour.trouble = '';
         this.log.info({ neighbour: peer.address }, 'BGP session established');
-        session.announce(this.routes(session));
+        session.announce(this.routes(session, this.prefixes.list()));
         session.announceEnd();
       },
       ended: (session, reason) => {
@@ -236,11 +270,17 @@ export class BgpSpeaker {
   }
 
   /** Next hops that nobody set are this host, as the neighbour sees it. */
-  private routes(session: BgpSession): Route[] {
+  private routes(session: BgpSession, prefixes: readonly BgpPrefix[]): Route[] {
     const local = session.localAddress;
-    return this.prefixes.list().flatMap(({ prefix, nexthop }) => {
+    const own = { IPv4: besides(local, 'IPv4'), IPv6: besides(local, 'IPv6') };
+    return prefixes.flatMap(({ prefix, nexthop }) => {
       const family = prefix.includes(':') ? 'IPv6' : 'IPv4';
-      const nextHop = nexthop === '0.0.0.0' || nexthop === '::' ? besides(local, family) : nexthop;
+      const nextHop = nexthop === '0.0.0.0' || nexthop === '::' ? own[family] : nexthop;
+      if (nextHop === undefined && session.state === 'established')
+        this.warnOnce(
+          prefix,
+          `prefix not announced: this server has no ${family} address towards a BGP neighbour; set bgp.${family.toLowerCase()}.nexthop`,
+        );
       return nextHop === undefined ? [] : [{ prefix, nextHop }];
     });
   }

@@ -1,9 +1,9 @@
-import { readFile } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import { runOk } from '../../host/process.js';
+import { linkAttribute } from '../../network/link-files.js';
 import type { NicSpec } from '../driver.js';
-import { routeLine } from './nic-host-side.js';
+import { routeLine } from './host-routes.js';
 import { familyOf, routedLines } from './routed-addresses.js';
 import { acceptRaKey } from '../../host/forwarding.js';
 import { ipBatch } from '../../host/ip.js';
@@ -93,12 +93,12 @@ export async function adjustHostSide(before: NicSpec, after: NicSpec): Promise<v
 
 async function vlanCommands({ device, hostName, parent = '', vlans }: NicSpec): Promise<string[]> {
   if (vlans === undefined) return [];
-  const read = (file: string): Promise<string> => readFile(`/sys/class/net/${parent}/bridge/${file}`, 'utf8').catch(() => '');
-  if ((await read('vlan_filtering')).trim() !== '1')
+  const read = (file: string): Promise<string | undefined> => linkAttribute(parent, `bridge/${file}`);
+  if ((await read('vlan_filtering')) !== '1')
     throw invalid(
       `VLANs of device ${quote(device)} need a bridge that filters VLANs, and ${quote(parent)} does not: set its vlan_filtering to 1. Kernels without BRIDGE_VLAN_FILTERING cannot do it`,
     );
-  const initial = (await read('default_pvid')).trim();
+  const initial = await read('default_pvid');
   const { untagged, tagged } = vlans;
   return [
     ...(untagged === undefined || initial === '0' ? [] : [`bridge vlan del dev ${hostName} vid ${initial}`]),

@@ -5,8 +5,8 @@ import { conflict } from '@incus/base/fault.js';
 import type { NicSpec } from '../driver.js';
 
 /** The kernel removes the veth pair of a container that has just ended a moment later, in milliseconds. */
-const LINGER_MS = 2_000;
-const POLL_MS = 25;
+export const LINGER_MS = 2_000;
+export const POLL_MS = 25;
 
 /**
  * The host sides of NICs are removed by name, also after a failed start. So a name must be free before anything is noted or made

@@ -2,16 +2,16 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { addLinks } from '../../host/added-links.js';
-import { ipBatch } from '../../host/ip.js';
 import { readNote, writeNote } from '../../host/note-file.js';
-import { run } from '../../host/process.js';
+import { bringUp } from '../../network/host-interfaces.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { applySourceFilter, clearSourceFilters } from '../../network/source-filter.js';
 import type { NicSpec } from '../driver.js';
+import { bridgeRoutes, changeBridgeRoutes, claimableRoutes, requireFreeRoutes } from './host-routes.js';
 import { bindPort, confirmLink } from './ovn-ports.js';
 import { releaseVlan, requireVlan } from './parent-vlans.js';
-import { answerFor, prepareUplink, type Proxied, proxiedBy, single, stopAnswering } from './routed-addresses.js';
+import { answerFor, claimableProxies, prepareUplink, type Proxied, proxiedBy, single, stopAnswering } from './routed-addresses.js';
 import { type FunctionSettings, functionSettings, prepareFunction, restoreFunction } from './virtual-functions.js';
 import {
   changePortAddress,
@@ -57,6 +57,8 @@ const traceOf = (nic: NicSpec): Trace => ({
 const isTrace = ({ hasRules, hasSources = false, routes, port, vlan, taken, proxied = [] }: Trace): boolean =>
   port !== undefined || hasRules || hasSources || routes.length > 0 || vlan !== undefined || taken !== undefined || proxied.length > 0;
 
+const routesOf = (traces: readonly Trace[]): Set<string> => new Set(traces.flatMap(({ routes }) => routes));
+
 const hasRules = ({ rules }: NicSpec): boolean => rules !== undefined && rules !== NO_NIC_RULES;
 
 /**
@@ -96,6 +98,9 @@ export class NicHostSide {
   private async appear(nic: NicSpec): Promise<void> {
     if (nic.parentVlan !== undefined) await requireVlan(nic.parentVlan);
     if (nic.kind === 'ipvlan') await requireIpvlan(nic);
+    if (nic.kind === 'macvlan' || nic.kind === 'ipvlan')
+      for (const link of [nic.parentVlan?.parent, nic.parent]) if (link !== undefined) await bringUp(link);
+    await requireFreeRoutes(nic);
     if (nic.kind === 'physical' && describeInterface(nic.parent ?? '') === undefined)
       throw invalid(`Parent device '${nic.parent}' doesn't exist`);
     if (nic.virtualFunction !== undefined) await prepareFunction(nic.parent ?? '', nic.virtualFunction, nic.hwaddr);
@@ -103,15 +108,23 @@ export class NicHostSide {
     if (nic.routed !== undefined) await prepareUplink(nic.routed);
     if (nic.kind === 'routed') await applySourceFilter({ ...nic, instanceKey: this.key, sources: sourcesOf(nic) });
     if (nic.rules !== undefined) await applyNicFilter({ ...nic, ...nic.rules, instanceKey: this.key });
-    await changeRoutes([], bridgeRoutes(nic));
+    await this.changeRoutes(undefined, nic);
     await answerFor(proxiedBy(nic));
   }
 
   /** Notes what there may be: while a change is under way, what was and what is to be. */
   async note(nics: readonly NicSpec[]): Promise<void> {
-    const known = new Map((await this.traces()).map((trace) => [trace.device, trace]));
+    const noted = await this.traces();
+    const known = new Map(noted.map((trace) => [trace.device, trace]));
+    const [routes, proxied] = [routesOf(noted), noted.flatMap((trace) => trace.proxied ?? [])];
+    // Routes and proxy entries that the host has already are not noted, and so never deleted.
+    const claimed = async (trace: Trace): Promise<Trace> => ({
+      ...trace,
+      routes: await claimableRoutes(trace.routes, routes),
+      ...(trace.proxied === undefined ? {} : { proxied: await claimableProxies(trace.proxied, proxied) }),
+    });
     const described = async (nic: NicSpec): Promise<Trace> => {
-      if (nic.kind !== 'physical') return traceOf(nic);
+      if (nic.kind !== 'physical') return claimed(traceOf(nic));
       const { parent = '', virtualFunction } = nic;
       const before = known.get(nic.device);
       const isKnown = before?.taken?.name === parent;
@@ -128,13 +141,14 @@ export class NicHostSide {
     if (before === undefined && after !== undefined) return this.appear(after);
     if (before !== undefined && after === undefined)
       return this.forget((await this.traces()).filter(({ device }) => device === before.device));
+    if (after !== undefined) await requireFreeRoutes(after, before);
     const device = after?.device ?? before?.device ?? '';
     if (JSON.stringify(before?.rules) !== JSON.stringify(after?.rules) || before?.hostName !== after?.hostName) {
       if (after !== undefined && hasRules(after))
         await applyNicFilter({ ...after, ...(after.rules ?? NO_NIC_RULES), instanceKey: this.key });
       else if (before?.rules !== undefined) await clearNicFilters([{ instanceKey: this.key, device }]);
     }
-    await changeRoutes(before === undefined ? [] : bridgeRoutes(before), after === undefined ? [] : bridgeRoutes(after));
+    await this.changeRoutes(before, after);
     if (JSON.stringify(before?.ovnPort) === JSON.stringify(after?.ovnPort) && before?.hostName === after?.hostName) return;
     if (before?.ovnPort !== undefined) await new OpenVSwitch({ addresses: before.ovnPort.openVSwitch }).detach(before.hostName);
     if (after !== undefined) await bindPort(after);
@@ -147,6 +161,11 @@ export class NicHostSide {
     await leaveNetwork(this.network);
     await rm(this.file, { force: true });
     for (const { vlan } of traces) if (vlan !== undefined) await releaseVlan(vlan, this.runDir);
+  }
+
+  private async changeRoutes(before: NicSpec | undefined, after: NicSpec | undefined): Promise<void> {
+    const [had = [], wanted = []] = [before, after].map((nic) => nic && bridgeRoutes(nic));
+    if (had.length + wanted.length > 0) await changeBridgeRoutes(had, wanted, routesOf(await this.traces()));
   }
 
   private async traces(): Promise<Trace[]> {
@@ -165,9 +184,10 @@ export class NicHostSide {
     await stopAnswering(traces.flatMap(({ proxied = [] }) => proxied));
     const filtered = new Set(traces.filter((trace) => trace.hasRules).map((trace) => trace.device));
     await clearNicFilters([...filtered].map((device) => ({ instanceKey: this.key, device })));
-    await changeRoutes(
+    await changeBridgeRoutes(
       traces.flatMap(({ parent, routes }) => routes.map((route) => ({ route, dev: parent ?? '' }))),
       [],
+      routesOf(traces),
     );
   }
 }
@@ -179,24 +199,4 @@ const sourcesOf = ({ routed }: NicSpec): string[] => (routed === undefined ? [] 
 async function requireIpvlan({ parent = '', mode = 'l3s' }: NicSpec): Promise<void> {
   const trial = `ipv${process.pid}`;
   await addLinks([`link add link ${parent} name ${trial} type ipvlan mode ${mode}`, `link delete ${trial}`]);
-}
-
-/** For `ip`, which finds the family by itself. */
-export const routeLine = (verb: 'replace' | 'delete', route: string, dev: string): string => `route ${verb} ${route} dev ${dev} proto boot`;
-
-interface BridgeRoute {
-  readonly route: string;
-  readonly dev: string;
-}
-
-const bridgeRoutes = ({ parent, routes }: NicSpec): BridgeRoute[] =>
-  parent === undefined ? [] : routes.map((route) => ({ route, dev: parent }));
-
-async function changeRoutes(before: readonly BridgeRoute[], after: readonly BridgeRoute[]): Promise<void> {
-  const has = (list: readonly BridgeRoute[], one: BridgeRoute): boolean =>
-    list.some(({ route, dev }) => route === one.route && dev === one.dev);
-  // One that has gone with its bridge is gone.
-  for (const route of before) if (!has(after, route)) await run(['ip', ...routeLine('delete', route.route, route.dev).split(' ')]);
-  const added = after.filter((route) => !has(before, route));
-  await ipBatch(added.map(({ route, dev }) => routeLine('replace', route, dev)));
 }

@@ -7,6 +7,7 @@ import { applyNft } from '../../host/nft.js';
 import { run, runOk } from '../../host/process.js';
 import { NFT_TABLE } from '../../network/nft-network.js';
 import type { NicLimitValues, NicSpec } from '../driver.js';
+import { unlessMissing } from '../../network/link-files.js';
 
 /** More than this at once is dropped, as a part of what may pass in a second. */
 const BURST_PART = 40;
@@ -40,7 +41,7 @@ export class NicLimits {
 
   /** The instance has ended. */
   async end(): Promise<void> {
-    const names = await readdir(join(this.runDir, this.key)).catch((): string[] => []);
+    const names = (await unlessMissing(readdir(join(this.runDir, this.key)))) ?? [];
     for (const name of names) if (name.startsWith('netprio.')) await this.removePriority(name.slice('netprio.'.length));
   }
 

@@ -2,28 +2,27 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ipBatch } from '../../host/ip.js';
-import { createVlan, type VlanLink } from '../../network/vlan-links.js';
+import { linkAttribute, unlessMissing } from '../../network/link-files.js';
+import { createVlan, requireSameVlan, type VlanLink } from '../../network/vlan-links.js';
 
 /** Stands with the interface in the kernel, so that it is gone with it. */
 const MARK = 'made-for-instances';
 
 /** Makes the VLAN unless the host has it. @throws Fault `internal`, also for a kernel without VLANs */
 export async function requireVlan(link: VlanLink): Promise<void> {
-  if (existsSync(`/sys/class/net/${link.name}`)) return;
-  await createVlan(link);
-  await ipBatch([`link set dev ${link.name} alias ${MARK}`]);
+  if (existsSync(`/sys/class/net/${link.name}`)) await requireSameVlan(link);
+  else await createVlan(link, MARK);
 }
 
 /** Removes a VLAN that was made for instances, once no other instance has an interface on it. */
 export async function releaseVlan(name: string, runDir: string): Promise<void> {
-  const alias = await readFile(`/sys/class/net/${name}/ifalias`, 'utf8').catch(() => '');
-  if (alias.trim() !== MARK || (await isUsed(name, runDir))) return;
+  if ((await linkAttribute(name, 'ifalias')) !== MARK || (await isUsed(name, runDir))) return;
   await ipBatch([`link delete dev ${name}`]);
 }
 
 async function isUsed(name: string, runDir: string): Promise<boolean> {
   for (const key of await readdir(runDir)) {
-    const text = await readFile(join(runDir, key, 'interfaces.json'), 'utf8').catch(() => '');
+    const text = (await unlessMissing(readFile(join(runDir, key, 'interfaces.json'), 'utf8'))) ?? '';
     if (text.includes(`"vlan":${JSON.stringify(name)}`)) return true;
   }
   return false;

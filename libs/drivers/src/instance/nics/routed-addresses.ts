@@ -1,9 +1,11 @@
+import { existsSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
-import { ipBatch, ipShow } from '../../host/ip.js';
-import { run } from '../../host/process.js';
+import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
+import { contains, networkOf, parseCidr, parseIp } from '../../network/ip-address.js';
 import type { NicSpec, RoutedAddresses } from '../driver.js';
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
@@ -51,25 +53,46 @@ const POLL_MS = 25;
 /** Before the interface exists. @throws Fault `invalid` for a host that does not route, or an address that somebody has */
 export async function prepareUplink({ addresses, uplink, probed }: RoutedAddresses): Promise<void> {
   if (uplink === undefined) return;
-  for (const family of new Set(addresses.map(familyOf))) {
-    const key = `net/ipv${family}/conf/${uplink}/forwarding`;
-    if ((await readSysctl(key)) !== '1') throw invalid(`Routed mode requires sysctl ${key.replaceAll('/', '.')}=1`);
-    if (family === 6) await setSysctl(`net/ipv6/conf/${uplink}/proxy_ndp`, '1');
+  const proxied = addresses.map((address) => ({ address, family: familyOf(address), dev: answeringLink(address, uplink) }));
+  for (const { family, dev } of proxied) {
+    // The kernel forwards IPv6, and answers unicast solicitations of neighbours, only by the settings of `all`.
+    const scopes = family === 4 ? [dev] : [dev, 'all'];
+    for (const key of scopes.map((scope) => `net/ipv${family}/conf/${scope}/forwarding`))
+      if ((await readSysctl(key)) !== '1') throw invalid(`Routed mode requires sysctl ${key.replaceAll('/', '.')}=1`);
+    if (family === 6) for (const scope of scopes) await setSysctl(`net/ipv6/conf/${scope}/proxy_ndp`, '1');
   }
-  await Promise.all(addresses.filter((address) => probed.includes(familyOf(address))).map((address) => requireUnused(address, uplink)));
+  await Promise.all(proxied.filter(({ family }) => probed.includes(family)).map(({ address, dev }) => requireUnused(address, dev)));
+}
+
+/** The parent, unless the address's subnet is only on an interface above it, such as its bridge or one of its VLANs. */
+function answeringLink(address: string, parent: string): string {
+  const ip = parseIp(address);
+  const onLink = Object.entries(networkInterfaces()).flatMap(([name, list = []]) => {
+    const subnets = list.flatMap(({ cidr }) => parseCidr(cidr ?? '') ?? []);
+    return ip !== undefined && subnets.some((subnet) => contains(networkOf(subnet), ip)) ? [name] : [];
+  });
+  return onLink.includes(parent) ? parent : (onLink.find((name) => existsSync(`/sys/class/net/${parent}/upper_${name}`)) ?? parent);
+}
+
+interface ShownNeighbour {
+  readonly dst?: string;
+  readonly dev?: string;
+  readonly lladdr?: string;
+  readonly state?: readonly string[];
 }
 
 /** Lets the kernel look for a neighbour with the address. */
 async function requireUnused(address: string, uplink: string): Promise<void> {
+  const look = async () => (await ipShow([`neigh show to ${address} dev ${uplink}`]))[0]?.[0] as ShownNeighbour | undefined;
+  const inUse = invalid(`IP address ${quote(address)} in use on parent network ${quote(uplink)}`);
+  // The probe would destroy a static entry of the operator.
+  if ((await look())?.state?.includes('PERMANENT') === true) throw inUse;
   await ipBatch([`neigh replace ${address} dev ${uplink} use`]);
   try {
-    for (const deadline = Date.now() + PROBE_MS; Date.now() < deadline; await pause(POLL_MS)) {
-      const [[found] = []] = await ipShow([`neigh show to ${address} dev ${uplink}`]);
-      if ((found as { readonly lladdr?: string } | undefined)?.lladdr !== undefined)
-        throw invalid(`IP address ${quote(address)} in use on parent network ${quote(uplink)}`);
-    }
+    for (const deadline = Date.now() + PROBE_MS; Date.now() < deadline; await pause(POLL_MS))
+      if ((await look())?.lladdr !== undefined) throw inUse;
   } finally {
-    await run(['ip', 'neigh', 'delete', address, 'dev', uplink]);
+    await ipDelete([`neigh delete ${address} dev ${uplink}`]);
   }
 }
 
@@ -87,9 +110,19 @@ export const proxiedBy = ({ kind, routed }: NicSpec): Proxied[] =>
     ? []
     : routed.addresses.map((address) => ({
         address,
-        dev: routed.uplink ?? '',
+        dev: answeringLink(address, routed.uplink ?? ''),
         ...(kind === 'ipvlan' ? { isShared: true, tables: tablesFor(routed, familyOf(address)) } : {}),
       }));
+
+/** @param noted The entries that the instance has added so far. @returns Those of `wanted` that are or will be the instance's. */
+export async function claimableProxies(wanted: readonly Proxied[], noted: readonly Proxied[]): Promise<Proxied[]> {
+  if (wanted.length === 0) return [];
+  const [present = []] = (await ipShow(['neigh show proxy'])) as ShownNeighbour[][];
+  return wanted.filter(
+    ({ address, dev }) =>
+      noted.some((one) => one.address === address && one.dev === dev) || !present.some((one) => one.dst === address && one.dev === dev),
+  );
+}
 
 /** The kernel answers only for addresses that it would not look for on the same interface. */
 const awayRoutes = (proxied: readonly Proxied[]): string[] =>
@@ -107,6 +140,8 @@ export async function answerFor(proxied: readonly Proxied[]): Promise<void> {
 
 /** Safe to repeat. */
 export async function stopAnswering(proxied: readonly Proxied[]): Promise<void> {
-  for (const { address, dev } of proxied) await run(['ip', 'neigh', 'delete', 'proxy', address, 'dev', dev]);
-  for (const route of awayRoutes(proxied)) await run(['ip', 'route', 'delete', ...route.split(' ')]);
+  await ipDelete([
+    ...proxied.map(({ address, dev }) => `neigh delete proxy ${address} dev ${dev}`),
+    ...awayRoutes(proxied).map((route) => `route delete ${route}`),
+  ]);
 }

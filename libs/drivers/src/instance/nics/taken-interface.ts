@@ -64,7 +64,12 @@ interface ShownLink {
  */
 export async function returnInterface(taken: TakenInterface, network: string, inner: string): Promise<void> {
   const { name, index, hwaddr, mtu, isUp } = taken;
-  if (!isHere(name)) {
+  const present = describeInterface(name);
+  // After a failed start it has never left, and taking it down would drop the host's routes.
+  if (present?.hwaddr === hwaddr && present.mtu === mtu && present.isUp === isUp) return;
+  // A different interface has got the name in the meantime.
+  if (present !== undefined && present.index !== index && present.hwaddr !== hwaddr) return;
+  if (present === undefined) {
     const shown = await run(['nsenter', `--net=${network}`, '--', 'ip', '-j', 'link', 'show']);
     const links = shown.exitCode === 0 ? (JSON.parse(shown.stdout) as readonly ShownLink[]) : [];
     const found = links.find((link) => link.ifindex === index) ?? links.find((link) => link.ifname === inner);
