@@ -39,6 +39,11 @@ const addressOf = (at: number): string => `127.0.0.${at + 1}:8443`;
     overlay = ovn.names().filter(isNamed).toSorted();
   };
 
+  /** A member that goes back alone leaves the network to the others. */
+  const expectOverlayIsOurs = (): void => {
+    if (ovn !== undefined) expect(ovn.nbctl('--bare', '--columns=external_ids', 'list', 'logical_switch')).toContain('incus_owner=');
+  };
+
   /** Instances of different members reach each other. */
   const expectConnected = async (run: (server: SourceServer, ...args: readonly string[]) => string): Promise<void> => {
     const [first, , third] = members as [SourceServer, SourceServer, SourceServer];
@@ -167,13 +172,14 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
     const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];
     const waiting = first.startTakeover(['--back']);
     await until(() => waiting.said().includes('on the others, too'), 60_000, 'the first member to wait for a majority');
+    expectOverlayIsOurs();
     expect(() => third.takeover('--commit')).toThrow(/Cannot commit: members "one" .*--back/);
     await Promise.all([waiting.ended, second.startTakeover(['--back']).ended]);
     // It has no quorum, and an ephemeral instance.
     await third.startTakeover(['--back']).ended;
   };
 
-  const isInTurn = kind === SOURCE_KINDS.at(-1);
+  const isInTurn = kind === SOURCE_KINDS.at(-1) || kind.name === 'Incus';
   test(`goes back ${isInTurn ? 'one member after the other, and cannot be committed in between' : 'on all members at once'}`, async () => {
     const [first] = members as [SourceServer];
     if (isInTurn) await goBackInTurn();

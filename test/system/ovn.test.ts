@@ -320,30 +320,6 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
     }
   });
 
-  test('a comparison asks for another one when a port was added after it got its list of interfaces', async () => {
-    const onForeignChange = jest.fn();
-    const driver = new OvnDriver({
-      ...{ northbound: () => ({ addresses: stack.northbound }), openVSwitch: () => ({ addresses: stack.openVSwitch }) },
-      ...{ integrationBridge: () => 'br-int', owner: () => 'late', memberId: () => 1, macSeed: () => 'late', onForeignChange },
-    });
-    const nic = { instanceKey: 'c1', dnsName: 'c1', device: 'eth0', ipv4: undefined, ipv6: undefined, hwaddr: '10:66:6a:00:00:01' };
-    const overlay = { uplink: undefined, acls: [], loadBalancers: [], peers: [], members: [1] };
-    const spec = { id: 7, project: 'default', name: 'n', config: { 'ipv4.address': '10.1.0.1/24', network: 'none' }, overlay };
-    try {
-      await driver.converge(spec, []);
-      for (const compare of ['converge', 'applyRules'] as const) {
-        onForeignChange.mockClear();
-        await driver[compare](spec, []);
-        expect(onForeignChange).not.toHaveBeenCalled();
-        await Promise.all([driver[compare](spec, []), driver.reserve(spec, nic)]);
-        expect(onForeignChange).toHaveBeenCalled();
-      }
-    } finally {
-      await driver.remove(spec);
-      driver.close();
-    }
-  });
-
   test('what others change and what is lost is put right', async () => {
     const daemon = await startDaemon('ours');
     const create = ['network', 'create', TENANT, '--type=ovn', 'ipv4.address=10.118.0.1/24', ...WITHOUT_NAT];

@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { successorOf } from '@incus/base/lineage.js';
 import { memberId } from '@incus/cluster/raft/types.js';
 import { MemberDisk } from '@incus/cluster/runtime/log/member-disk.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
@@ -90,7 +91,7 @@ export async function continueFrom(
   identity: ServerCertificate,
   { isClustered, givenUp }: { readonly isClustered: boolean; readonly givenUp: readonly GivenUp[] },
 ): Promise<void> {
-  const [cluster, member] = [freshId(), memberId(freshId())];
+  const [cluster, member] = [successorOf(exported.cluster, freshId()), memberId(freshId())];
   const folder = `raft-${member.slice(0, 8)}`;
   const raftAddress = isClustered ? logAddressFor(self.address) : '';
   const base = { index: exported.logIndex, term: 1 };

@@ -13,6 +13,7 @@ import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { namedAcls } from '../networks/acls/named-acls.js';
+import { requireKnownPeers } from '../networks/acls/peer-subjects.js';
 import { forwardInTheWay } from '../networks/forwards/taken-addresses.js';
 import { requireExternalOfNic } from '../networks/ovn/external-addresses.js';
 import { Settings } from '../config/settings.js';
@@ -99,6 +100,7 @@ export class ConfigChecks {
     validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
     refuseUnsupported(parts.config);
     validateDevices(parts.devices, undefined, { ...this.context('', project), existing });
+    this.requireValidAcls(project, parts.devices, existing);
   }
 
   /** @throws Fault */
@@ -117,10 +119,21 @@ export class ConfigChecks {
     if (hasSameDevices === true) return;
     validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing });
     this.refuseForwarded(given.expanded.devices);
+    this.requireValidAcls(project, given.expanded.devices, existing);
     for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
       naming(`Device validation failed for ${quote(device)}`, () =>
         this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, existing[device])),
       );
+  }
+
+  private requireValidAcls(project: string, devices: DevicesMap, existing: DevicesMap): void {
+    for (const [device, { 'security.acls': acls }] of devicesOfType(devices, 'nic'))
+      if (acls)
+        naming(`Device validation failed for ${quote(device)}`, () =>
+          this.store.readNow((view) =>
+            requireKnownPeers(view, effectiveProject(view, project, 'networks'), acls, existing[device]?.['security.acls']),
+          ),
+        );
   }
 
   private refuseForwarded(devices: DevicesMap): void {

@@ -20,6 +20,7 @@ import {
   updateInstance,
 } from '@incus/db/repositories/instances.repository.js';
 import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
 import { getProfileDefinition } from '@incus/db/repositories/profiles.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -42,7 +43,7 @@ import { eventOf } from './instance-events.js';
 import { InstancePlaces } from './instance-places.js';
 import { InstanceRuntime } from './instance-runtime.js';
 import { instanceKey, rootDisk } from './instance-spec.js';
-import { confirmAll, releaseAll, reservationsOf, reserveAll } from './nic-reservations.js';
+import { confirmAll, followPorts, releaseAll, reservationsOf, reserveAll } from './nic-reservations.js';
 import { withOwnIdentity } from './own-identity.js';
 import { refuseDuplicates } from './requested-profiles.js';
 import { snapshotEvent } from './snapshots/snapshot-render.js';
@@ -128,7 +129,8 @@ export class InstanceChangeService implements EphemeralRemover {
       });
       this.guests.changed(before, complete);
       this.runtime.tellChange(id);
-      // A network that was compared with the database during the change has taken the reservations back.
+      await followPorts(this.networks, before, complete);
+      // A bridge that was compared with the database during the change has taken the reservations back.
       if (!isDeepStrictEqual(before.expandedDevices, complete.expandedDevices)) await confirmAll(this.networks, complete);
     });
   }
@@ -138,7 +140,9 @@ export class InstanceChangeService implements EphemeralRemover {
     await this.store.transaction(async (tx) => {
       // It may have ended by itself meanwhile, or have said that it is ready: that must not be forgotten.
       const now = existing(tx, before.id).config;
-      const news = Object.entries(now).filter(([key, value]) => SAID_BY_ITSELF.has(key) && value !== before.config[key]);
+      const news = Object.entries(now).filter(
+        ([key, value]) => (SAID_BY_ITSELF.has(key) || isAddressOf(complete, key)) && value !== before.config[key],
+      );
       const content = { ...complete, config: { ...complete.config, ...Object.fromEntries(news) } };
       isReady = isTrue(content.config[READY_KEY]);
       await updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), content);
@@ -164,6 +168,7 @@ export class InstanceChangeService implements EphemeralRemover {
       const changes = configChanges(current.config, complete.config);
       if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
       await this.followLive({ ...before, name: current.name }, complete);
+      await followPorts(this.networks, before, complete);
       this.guests.changed(before, complete);
       this.runtime.tellChange(before.id);
     });
@@ -203,6 +208,11 @@ export class InstanceChangeService implements EphemeralRemover {
       this.runtime.setApplied(before.id, next);
     });
     await releaseAll(this.networks, this.store, before, { gone: reserved, kept: await reservationsOf(this.networks, after) });
+  }
+
+  /** After a commit that {@link followLive} prepared. */
+  followPorts(before: InstanceRecord, after: InstanceRecord): Promise<void> {
+    return followPorts(this.networks, before, after);
   }
 
   async followSize(before: InstanceRecord, after: InstanceRecord, undo: Undo): Promise<void> {
@@ -259,7 +269,8 @@ export class InstanceChangeService implements EphemeralRemover {
         });
       });
       // Names in DNS go by the instance's: what is known by the old one ends, now that nothing can fail any more.
-      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance), isMoved: true });
+      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance) });
+      await followPorts(this.networks, instance, { ...instance, name: newName });
     });
   }
 
@@ -290,9 +301,9 @@ export class InstanceChangeService implements EphemeralRemover {
    */
   private async removeNow(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     const volume = this.specs.volumeOf(instance);
+    const gone = await reservationsOf(this.networks, instance).catch(() => []);
     const removeRow = (): Promise<void> =>
       Undo.run(async (undo) => {
-        const gone = await reservationsOf(this.networks, instance).catch(() => []);
         undo.add('restore the address reservations', () => Undo.run((inner) => reserveAll(this.networks, instance, inner)));
         await releaseAll(this.networks, this.store, instance, { gone });
         await this.removeRow(caller, instance, volume);
@@ -302,6 +313,7 @@ export class InstanceChangeService implements EphemeralRemover {
       await this.volumes.remove(volume);
       await this.backups.removeAll(instancePlace(volume.key));
     });
+    for (const { network, nic } of gone) await this.networks.removePort(instance.project, network, nic);
   }
 
   private async removeRow(caller: Caller | undefined, instance: InstanceRecord, volume: InstanceVolume): Promise<void> {
@@ -321,6 +333,10 @@ export class InstanceChangeService implements EphemeralRemover {
 /** Changed by what the instance does, whoever else changes something about it. */
 const SAID_BY_ITSELF = new Set(['volatile.last_state.power', READY_KEY]);
 
+/** Any member may store the addresses of a NIC on an OVN network, also during a change of the instance. */
+const isAddressOf = ({ expandedDevices }: InstanceRecord, key: string): boolean =>
+  Object.keys(expandedDevices).some((device) => key === nicAddressesKey(device));
+
 /** Whoever waited for its turn goes by the id: the name may have passed to another instance. @throws Fault `not-found` */
 function existing(view: View, id: number): InstanceRecord {
   const instance = findInstanceById(view, id);
@@ -334,7 +350,7 @@ const asFound = (spec: InstanceSpec): InstanceSpec => ({ ...spec, nics: spec.nic
 /** Clients send back what they were shown: volatile keys they leave out are kept, as the daemon needs them. */
 function keepVolatile(current: InstanceRecord, put: InstancePut): Record<string, string> {
   const kept = Object.entries(current.config).filter(
-    ([key]) => key.startsWith('volatile.') && put.config[key] === undefined && KEPT.has(key),
+    ([key]) => key.startsWith('volatile.') && put.config[key] === undefined && (KEPT.has(key) || isAddressOf(current, key)),
   );
   return { ...Object.fromEntries(kept), ...put.config };
 }

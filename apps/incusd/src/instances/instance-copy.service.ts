@@ -48,7 +48,7 @@ import { InstanceRuntime } from './instance-runtime.js';
 import { type DeviceEntry, idmapJson, instanceKey, missingVolatile, rootDisk } from './instance-spec.js';
 import { InstanceRefresh } from './migration/instance-refresh.service.js';
 import { snapshotDevices } from './migration/relocation-plan.js';
-import { type NicOwner, reserveAll } from './nic-reservations.js';
+import { followPorts, type NicOwner, reserveAll } from './nic-reservations.js';
 import { adoptedConfig, withOwnIdentity } from './own-identity.js';
 import { PendingNames } from './pending-names.js';
 import { randomMac } from './random-mac.js';
@@ -292,6 +292,7 @@ export class InstanceCopyService {
         for (const name of names) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', target, name));
       });
     });
+    await followPorts(this.networks, undefined, plan.nics);
   }
 
   /** The source may have been renamed or changed while others had their turn. */

@@ -27,7 +27,7 @@ import { eventOf } from './instance-events.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { idmapJson, instanceKey, missingVolatile, rootDisk } from './instance-spec.js';
 import { PendingNames } from './pending-names.js';
-import { type NicOwner, reserveAll } from './nic-reservations.js';
+import { followPorts, type NicOwner, reserveAll } from './nic-reservations.js';
 import { randomMac } from './random-mac.js';
 import { requestedProfiles } from './requested-profiles.js';
 import { unpackProgressOn } from './unpack-progress.js';
@@ -201,7 +201,7 @@ export class InstanceCreateService {
       });
     });
     if (image !== undefined) await this.images.used(instance.project.name, image.fingerprint);
-    if (!plan.start) return;
+    if (!plan.start) return followPorts(this.networks, undefined, plan.nics);
     const record = await this.store.read((view) => findInstance(view, instance.project.name, instance.name));
     if (record !== undefined)
       await this.power.apply(caller, record, { action: 'start', timeout: -1, force: false, stateful: false }, signal);

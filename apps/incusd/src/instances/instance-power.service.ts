@@ -26,7 +26,7 @@ import { type Activity, InstanceRuntime } from './instance-runtime.js';
 import { idmapJson, interfaces } from './instance-spec.js';
 import { InstanceTemplates } from './instance-templates.js';
 import { refuseSharedName, refuseTakenAddresses } from './nic-conflicts.js';
-import { confirmAll } from './nic-reservations.js';
+import { confirmAll, followPorts } from './nic-reservations.js';
 import { StartupSnapshots } from './snapshots/startup-snapshots.port.js';
 import { SavedMemory } from './saved-memory.js';
 import { SpecBuilder } from './spec-builder.js';
@@ -193,6 +193,7 @@ export class InstancePowerService {
     const driver = this.runtime.driver(instance.type);
     // Nothing to undo: names and addresses are the instance's, whether it runs or not.
     await confirmAll(this.networks, instance);
+    await followPorts(this.networks, undefined, instance);
     await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
     await this.templates.applyPending(instance, spec);
     await this.snapshots.beforeStart(caller, instance, signal);

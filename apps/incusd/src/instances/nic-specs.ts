@@ -4,6 +4,7 @@ import { isFalse, isTrue, listItems, quote } from '@incus/api/go-text.js';
 import { isInterfaceName, isMac, optional } from '@incus/api/value-checks.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instance/driver.js';
+import type { NicReservation } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/host-interfaces.js';
 import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
@@ -103,7 +104,7 @@ export class NicSpecs {
     }
     const attachment = await this.networks.attachment(instance.project, nic);
     if (attachment.ovn !== undefined)
-      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: await this.ovnPort(instance, base.device, nic, attachment) };
+      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: ovnPort(reservation(instance, base.device, nic), attachment.ovn) };
     const vlans = portVlans(nic);
     return {
       ...base,
@@ -114,15 +115,13 @@ export class NicSpecs {
       ...(vlans === undefined ? {} : { vlans }),
     };
   }
-
-  /** OVN knows the port before the instance has the interface, also where its database was lost since the last start. */
-  private async ovnPort(instance: Owner, device: string, nic: Device, { ovn, network = '' }: NicAttachment): Promise<NicSpec['ovnPort']> {
-    if (ovn === undefined) return undefined;
-    const port = reservation(instance, device, nic);
-    await this.networks.reserve(instance.project, network, port);
-    return { openVSwitch: ovn.openVSwitch, bridge: ovn.bridge, logicalPort: portName(ovn.network, port) };
-  }
 }
+
+/** OVN binds the host side as soon as the port exists: before a start, and after the commit of a NIC that is hot-plugged. */
+const ovnPort = (nic: NicReservation, { openVSwitch, bridge, network }: NonNullable<NicAttachment['ovn']>): NicSpec['ovnPort'] => ({
+  ...{ openVSwitch, bridge },
+  logicalPort: portName(network, nic),
+});
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 

@@ -1,5 +1,6 @@
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
+import { listNicsNaming, type NicRecord } from '@incus/db/repositories/nic-addresses.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
@@ -16,15 +17,28 @@ export interface NetworkDevice<Network> {
   readonly nic: Readonly<ConfigMap>;
 }
 
-/** Interfaces of all instances on these networks. Projects can have networks of the same name; a `parent` is the default project's. */
-export function devicesOn<Network extends NetworkName>(view: View, networks: readonly Network[]): NetworkDevice<Network>[] {
+/** Finds the network of a NIC. Projects can have networks of the same name; a `parent` is the default project's. */
+function networkFinder<Network extends NetworkName>(view: View, networks: readonly Network[]) {
   const owners = new Map(listProjects(view).map((project) => [project.name, effectiveProjectOf(project, 'networks')]));
+  return (instanceProject: string, nic: Readonly<ConfigMap>): Network | undefined => {
+    const [project, name] = nic['network'] ? [owners.get(instanceProject), nic['network']] : [DEFAULT_PROJECT, nic['parent']];
+    return networks.find((one) => one.project === project && one.name === name);
+  };
+}
+
+/** NICs of all instances on these networks. */
+export function devicesOn<Network extends NetworkName>(view: View, networks: readonly Network[]): NetworkDevice<Network>[] {
+  const networkOf = networkFinder(view, networks);
   return listInstances(view, undefined).flatMap((instance) =>
     Object.entries(instance.expandedDevices).flatMap(([device, nic]) => {
-      if (nic['type'] !== 'nic') return [];
-      const [project, name] = nic['network'] ? [owners.get(instance.project), nic['network']] : [DEFAULT_PROJECT, nic['parent']];
-      const network = networks.find((one) => one.project === project && one.name === name);
+      const network = nic['type'] === 'nic' ? networkOf(instance.project, nic) : undefined;
       return network === undefined ? [] : [{ network, instance, device, nic }];
     }),
   );
+}
+
+/** As {@link devicesOn} for one network, without reading whole instances. */
+export function nicsOn(view: View, network: NetworkName): NicRecord[] {
+  const networkOf = networkFinder(view, [network]);
+  return listNicsNaming(view, network.name).filter(({ project, options }) => networkOf(project, options) !== undefined);
 }

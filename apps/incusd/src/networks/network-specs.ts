@@ -22,6 +22,9 @@ const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.rout
 /** What drivers get of a network: its configuration with what belongs to it in the database. */
 @Injectable()
 export class NetworkSpecs {
+  /** Each unknown peer is logged once. */
+  private readonly reported = new Set<string>();
+
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
@@ -39,12 +42,19 @@ export class NetworkSpecs {
   }
 
   /** A link that the other network has, too. */
-  private peer(view: View, network: NetworkRecord, { name, targetId }: NetworkPeerRecord): OvnPeer[] {
+  private peer(view: View, { targetId }: NetworkPeerRecord): OvnPeer[] {
     const other = targetId === undefined ? undefined : findNetworkById(view, this.member(), targetId);
     if (other === undefined) return [];
     const routes = this.nics.on(other.project, other.name).flatMap(({ config = {} }) => ROUTES.flatMap((key) => listItems(config[key])));
     const gateways = ['ipv4.address', 'ipv6.address'].flatMap((key) => other.config[key] ?? []).map(canonicalValue);
-    return [{ name: `${network.name}/${name}`, network: other.id, gateways, routes: routes.map(canonicalValue) }];
+    return [{ network: other.id, gateways, routes: routes.map(canonicalValue) }];
+  }
+
+  private reportUnknown(project: string, acl: string, subject: string): void {
+    const key = `${project}/${acl}/${subject}`;
+    if (this.reported.has(key)) return;
+    this.reported.add(key);
+    this.log.warn({ project, acl, subject }, 'an ACL rule names an unknown peer, so it allows nobody or blocks everybody; remove the rule');
   }
 
   private overlay(view: View, network: NetworkRecord): OverlaySpec {
@@ -55,9 +65,9 @@ export class NetworkSpecs {
     const gateways = nodes.filter(({ roles }) => roles.includes('ovn-chassis')).map(({ id }) => id);
     return {
       uplink,
-      acls: ovnAcls(view, network.project),
+      acls: ovnAcls(view, network.project, (acl, subject) => this.reportUnknown(network.project, acl, subject)),
       loadBalancers: listLoadBalancers(view, network.id),
-      peers: peers.flatMap((peer) => this.peer(view, network, peer)),
+      peers: peers.flatMap((peer) => this.peer(view, peer)),
       transits: transitsOf(view, network, peers, (message) => this.log.warn(message)),
       members: nodes.filter(({ name }) => names.has(name)).map(({ id }) => id),
       ...(gateways.length === 0 ? {} : { gateways }),

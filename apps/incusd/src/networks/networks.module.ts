@@ -48,14 +48,22 @@ import { NetworksService } from './networks.service.js';
 import { NicAttachments } from './nic-attachments.port.js';
 import { NicAttachmentsService } from './nic-attachments.service.js';
 import { UnmanagedInterfaces } from './unmanaged-interfaces.js';
+import { StoredNetworks } from './ovn/stored-networks.js';
 import { UplinkWatch } from './uplink-watch.js';
 import { NetworkZonesController } from './zones/network-zones.controller.js';
 import { NetworkZonesService } from './zones/network-zones.service.js';
 
 export const networkDriversProvider = {
   provide: NetworkDriversOf.token,
-  inject: [Settings.token, ServerCertificate.token, ThisMemberOf.token, Log.token, OvnSettings],
-  useFactory: (settings: Settings, certificate: ServerCertificate, thisMember: ThisMember, log: Log, ovn: OvnSettings): NetworkDrivers => {
+  inject: [Settings.token, ServerCertificate.token, ThisMemberOf.token, Log.token, OvnSettings, StoredNetworks],
+  useFactory: (
+    settings: Settings,
+    certificate: ServerCertificate,
+    thisMember: ThisMember,
+    log: Log,
+    ovn: OvnSettings,
+    stored?: StoredNetworks,
+  ): NetworkDrivers => {
     const parents = PARENT_NETWORK_TYPES.map(
       (type) => new (settings.fake ? FakeParentDriver : ParentDriver)(type, settings.paths.networks),
     );
@@ -75,6 +83,8 @@ export const networkDriversProvider = {
       openVSwitch: () => ovn.openVSwitch(),
       integrationBridge: () => ovn.integration().bridge,
       owner: () => ovn.owner,
+      varDir: settings.paths.dir,
+      ...(stored === undefined ? {} : { stored: (id) => stored.of(id) }),
       memberId: () => thisMember.id,
       macSeed: () => certificate.fingerprint,
       macPattern: (id) => ovn.macPattern(id),
@@ -123,6 +133,7 @@ export const networkDriversProvider = {
     OverlayNetworks,
     OverlayReconciler,
     OvnSettings,
+    StoredNetworks,
     ZoneAnswers,
     ZoneContent,
     NetworksHere,

@@ -34,6 +34,7 @@ import { networkEvent } from './network-events.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
 import { namedAcls } from './acls/named-acls.js';
+import { requireNotNamedByAcls } from './acls/peer-subjects.js';
 import { loadNetwork, networkAllowed, type NetworkScope, scopeOf } from './network-access.js';
 import { ClusteredNetworks, keptNetworkConfig, type NewClusteredNetwork, sharedNetworkKeys } from './clustered-networks.service.js';
 import { NetworkAvailability } from './network-availability.js';
@@ -184,8 +185,9 @@ export class NetworksService {
         namedAcls(view, network.project, config['security.acls'], network.type);
         requireZones(view, config);
       });
+      const needsHost = this.needsHost(network, config);
       await Undo.run(async (undo) => {
-        if (this.needsHost(network, config)) {
+        if (needsHost) {
           undo.add('restore the network', () => this.maker.make(network));
           await this.maker.make({ ...network, config });
         }
@@ -199,6 +201,8 @@ export class NetworksService {
           tx.emit(networkEvent(caller, { action: 'network-updated', path: ['networks', name], project: network.project }));
         });
       });
+      // OVN gets committed state only: before the commit its driver has just checked the configuration.
+      if (needsHost && network.type === 'ovn') await this.maker.make(this.store.readNow((view) => this.load(view, caller, name)));
       this.availability.setAvailable(network.id);
     });
     await this.clustered.confirm(caller, { baseRevision });
@@ -235,6 +239,7 @@ export class NetworksService {
         await this.store.transaction(async (tx) => {
           const now = this.load(tx, caller, name);
           if (this.isUsed(tx, now)) throw invalid('Network is currently in use');
+          requireNotNamedByAcls(tx, now);
           await renameNetwork(tx, now.id, newName);
           const path = ['networks', newName];
           tx.emit(networkEvent(caller, { action: 'network-renamed', path, project: now.project, context: { old_name: name } }));
@@ -253,6 +258,7 @@ export class NetworksService {
         return { network: found, used: this.isUsed(view, found) };
       });
       if (used) throw invalid('The network is currently in use');
+      this.store.readNow((view) => requireNotNamedByAcls(view, network));
       const driver = networkDriver(this.drivers, network.type);
       await Undo.run(async (undo) => {
         if (this.isUp(network)) undo.add('restore the network', () => this.maker.make(network));
@@ -263,6 +269,7 @@ export class NetworksService {
           const now = this.load(tx, caller, name);
           // An instance may have taken the network meanwhile.
           if (this.isUsed(tx, now)) throw invalid('The network is currently in use');
+          requireNotNamedByAcls(tx, now);
           await deleteNetwork(tx, now.id);
           tx.emit(networkEvent(caller, { action: 'network-deleted', path: ['networks', name], project: now.project }));
         });

@@ -12,6 +12,7 @@ import { aclPolicy } from '@incus/drivers/network/acl-rules.js';
 import { filtersBridges } from '@incus/drivers/network/bridge-netfilter.js';
 import type { NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/host-interfaces.js';
+import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
 import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
 import { allowedNets, type NicRules, wantsFilter } from '@incus/drivers/network/nic-filter.js';
 import { canonicalConfig } from '@incus/drivers/network/canonical-values.js';
@@ -23,7 +24,7 @@ import { namedAcls } from './acls/named-acls.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
 import { NetworkSpecs } from './network-specs.js';
 import { OvnSettings } from './ovn/ovn-settings.js';
-import { NetworkNics, type NicAttachment, type NicAttachments } from './nic-attachments.port.js';
+import type { NicAttachment, NicAttachments } from './nic-attachments.port.js';
 
 type Device = Readonly<Record<string, string>>;
 
@@ -37,7 +38,6 @@ export class NicAttachmentsService implements NicAttachments {
     @Inject(NetworkSpecs) private readonly specs: NetworkSpecs,
     @Inject(OvnSettings) private readonly ovn: OvnSettings,
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
-    @NetworkNics private readonly nics: NetworkNics,
   ) {}
 
   onHost(project: string, device: Device): Device {
@@ -95,6 +95,7 @@ export class NicAttachmentsService implements NicAttachments {
   async reserve(project: string, network: string, nic: NicReservation): Promise<ReservedAddresses> {
     const found = await this.store.read((view) => this.bridged(view, project, network));
     if (found === undefined) throw invalid(`Failed to load network ${quote(network)} for project ${quote(project)}: Network not found`);
+    if (found.type === 'ovn') return nic;
     return networkDriver(this.drivers, found.type).reserve(this.specs.of(found), nic);
   }
 
@@ -118,10 +119,25 @@ export class NicAttachmentsService implements NicAttachments {
 
   async release(project: string, network: string, nic: NicRelease): Promise<void> {
     const found = await this.store.read((view) => this.bridged(view, project, network));
-    if (found === undefined) return;
-    const isSame = ({ portKey, device }: NicReservation): boolean => portKey === nic.portKey && device === nic.device;
-    if (found.type === 'ovn' && nic.isMoved === true && this.nics.on(found.project, found.name).some(isSame)) return;
-    await networkDriver(this.drivers, found.type).release(found, nic);
+    if (found !== undefined && found.type !== 'ovn') await networkDriver(this.drivers, found.type).release(found, nic);
+  }
+
+  admitPort(project: string, network: string, nic: NicReservation): Promise<void> {
+    return this.onOvn(project, network, (driver, found) => driver.admit(this.specs.of(found), nic));
+  }
+
+  writePort(project: string, network: string, nic: NicReservation): Promise<void> {
+    return this.onOvn(project, network, (driver, found) => driver.reserve(this.specs.of(found), nic));
+  }
+
+  removePort(project: string, network: string, nic: NicRelease): Promise<void> {
+    return this.onOvn(project, network, (driver, found) => driver.release(found, nic));
+  }
+
+  private async onOvn(project: string, name: string, work: (driver: OvnDriver, network: NetworkRecord) => Promise<unknown>): Promise<void> {
+    const network = this.store.readNow((view) => this.bridged(view, project, name));
+    const driver = network?.type === 'ovn' ? networkDriver(this.drivers, network.type) : undefined;
+    if (network !== undefined && driver instanceof OvnDriver) await work(driver, network);
   }
 
   /** By name first in the networks the project uses, then among the default project's, where a `parent` is looked for. */

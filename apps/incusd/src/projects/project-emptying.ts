@@ -2,10 +2,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/go-text.js';
 import type { Instance } from '@incus/api/instance.js';
+import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
 import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
+import { peersNamedBy } from '../networks/acls/peer-subjects.js';
 import { StoreOf } from '../store.port.js';
 import { OwnApi } from './own-api.js';
 
@@ -35,6 +37,7 @@ export class ProjectEmptying {
       const path = link(project.name, ...user);
       await this.step(project.name, path, async () => {
         if (user[0] === 'instances') await this.release(path, link(project.name, ...user, 'state'));
+        if (user[0] === 'networks') await this.dropPeerRules(project.name);
         if (user[0] === 'profiles' && user[1] === 'default') await this.api.ask('PUT', path, { config: {}, devices: {}, description: '' });
         else await this.api.ask('DELETE', path);
       });
@@ -65,6 +68,12 @@ export class ProjectEmptying {
     } catch (cause) {
       throw faultFrom(`Project "${project}" was deleted only in part. Run the command again to delete the rest. Failed at ${path}`, cause);
     }
+  }
+
+  /** A network cannot be deleted while an ACL names one of its peers, nor the ACL while the network uses it. */
+  private async dropPeerRules(project: string): Promise<void> {
+    const acls = this.store.readNow((view) => listNetworkAcls(view, project)).filter((acl) => peersNamedBy(acl).length > 0);
+    for (const { name } of acls) await this.api.ask('PUT', link(project, 'network-acls', name), { ingress: [], egress: [] });
   }
 
   /** Nothing about an instance keeps it from being deleted. */

@@ -2,17 +2,20 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { ServerConfigValues } from '@incus/api/server-config.js';
+import { Fault } from '@incus/base/fault.js';
 import { Connection } from '@incus/db/store/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
-import { ownerOf } from '@incus/drivers/network/ovn/northbound-rows.js';
-import { networkOfRow } from '@incus/drivers/network/ovn/ovn-names.js';
+import { Northbound } from '@incus/drivers/network/ovn/northbound.js';
+import { ownerOf } from '@incus/drivers/network/ovn/own-rows.js';
+import { disconnectUplinks } from '@incus/drivers/network/ovn/uplink-links.js';
+import { OpenVSwitch } from '@incus/drivers/ovsdb/open-vswitch.js';
 import { type OvsdbConnection, type OvsdbRemote, withOvsdb } from '@incus/drivers/ovsdb/ovsdb-connection.js';
 import { type OvsdbRow, setMembers } from '@incus/drivers/ovsdb/ovsdb-values.js';
 import { northboundOf } from '../networks/ovn/ovn-settings.js';
 import { localConfig } from './adopt-database.js';
 import { takeoverFolder } from './journal.js';
 import { deletionsOf, insertionsOf, type KeptRow, type OverlayObjects, rowsOf } from './northbound-copy.js';
+import { forgetReturns, recordReturn, type TakenMember } from './returned-members.js';
 import type { SourceServer } from './source-server.js';
 
 const DATABASE = 'OVN_Northbound';
@@ -28,6 +31,8 @@ interface Kept {
   readonly networks: readonly number[];
   readonly acls: readonly number[];
   readonly rows: readonly KeptRow[];
+  /** Undefined for a single server, and in files of earlier versions. */
+  readonly member?: TakenMember | undefined;
 }
 
 const keptPath = (dir: string): string => join(takeoverFolder(dir), 'ovn.json');
@@ -57,16 +62,17 @@ export async function readOverlays(kind: SourceServer['kind'], global: SourceDat
   return withOvsdb(remotesOf(global, local).northbound, async (connection) => (await readRows(connection, objects)).rows);
 }
 
-/** Stores what the source had in OVN, for `lxd-to-incus --back`. Every member of a cluster does: any of them can be the first to go back. */
+/** Stores what the source had in OVN, for `lxd-to-incus --back`. Every member of a cluster does: any of them may have to restore it. */
 export function keepOverlays(
   dir: string,
   kind: SourceServer['kind'],
   global: SourceDatabase,
   local: SourceDatabase,
   rows: readonly KeptRow[],
+  member?: TakenMember,
 ): void {
   const { prefix, networks, acls } = objectsOf(kind, global);
-  const kept: Kept = { ...remotesOf(global, local), prefix, networks: [...networks], acls: [...acls], rows };
+  const kept: Kept = { ...remotesOf(global, local), prefix, networks: [...networks], acls: [...acls], rows, member };
   writeFileSync(keptPath(dir), JSON.stringify(kept), { mode: 0o600, flush: true });
 }
 
@@ -80,10 +86,11 @@ export async function takeOverlays(
   kind: SourceServer['kind'],
   global: SourceDatabase,
   local: SourceDatabase,
+  member?: TakenMember,
 ): Promise<readonly KeptRow[]> {
   const rows = await readOverlays(kind, global, local);
   if (rows.length === 0) return rows;
-  keepOverlays(dir, kind, global, local, rows);
+  keepOverlays(dir, kind, global, local, rows, member);
   await withOvsdb(remotesOf(global, local).northbound, (connection) => connection.transact(DATABASE, deletionsOf(rows)));
   return rows;
 }
@@ -123,62 +130,90 @@ export function keepAddresses(taken: Connection, { kind }: Pick<SourceServer, 'k
   }
 }
 
+const readKept = (dir: string): Kept | undefined =>
+  existsSync(keptPath(dir)) ? (JSON.parse(readFileSync(keptPath(dir), 'utf8')) as Kept) : undefined;
+
 /**
- * OVN has what the source left there again, and nothing of ours. Safe to repeat, also by other members of a cluster: the first one gives
- * it back, and after that it is the source's.
+ * This server stops using our OVN networks, and gives them back to the source. In a cluster that waits until a majority of the source's
+ * voters has gone back: until then the networks serve the instances of the other members. Safe to repeat.
  * @param database Ours, if there is one.
  */
-export async function giveBackOverlays(dir: string, database: string): Promise<void> {
-  if (!existsSync(keptPath(dir))) return;
-  const kept = JSON.parse(readFileSync(keptPath(dir), 'utf8')) as Kept;
-  const networks = new Set([...kept.networks, ...ownNetworks(database)]);
-  const driver = new OvnDriver({
-    ...{ northbound: () => kept.northbound, openVSwitch: () => kept.openVSwitch },
-    ...{ integrationBridge: () => 'br-int', owner: () => '', memberId: () => 0, macSeed: () => '' },
+export async function leaveOverlays(dir: string, database: string): Promise<void> {
+  const kept = readKept(dir);
+  if (kept === undefined) return;
+  const { member } = kept;
+  const owner = member?.cluster ?? clusterOf(database);
+  await disconnectUplinks(new OpenVSwitch(kept.openVSwitch), { cluster: owner, daemon: dir }, () => false).catch((error: unknown) => {
+    // A missing Open vSwitch may be the very reason why the takeover failed here.
+    if (!(error instanceof Fault) || error.kind !== 'unavailable') throw error;
   });
+  const isDue =
+    member === undefined ||
+    (await withOvsdb(kept.northbound, async (connection) => (await isRestored(connection, kept)) || recordReturn(connection, member)));
+  if (isDue) await giveBackOverlays(dir, owner);
+}
+
+/**
+ * OVN has what the source left there again, and nothing of ours. Safe to repeat, also by other members of a cluster.
+ * @param cluster The owner of our rows. Default: the cluster that the takeover made.
+ */
+export async function giveBackOverlays(dir: string, cluster?: string): Promise<void> {
+  const kept = readKept(dir);
+  if (kept === undefined) return;
+  const owner = cluster ?? kept.member?.cluster ?? '';
+  const northbound = new Northbound({ remote: () => kept.northbound, owner: () => owner });
   try {
-    await withOvsdb(kept.northbound, async (connection) => {
-      const { rows } = await readRows(connection, { prefix: 'incus', networks, acls: new Set() });
-      for (const { table, columns } of rows) {
-        const id = table === SWITCH && ownerOf(columns) !== undefined ? networkOfRow(String(columns['name'])) : undefined;
-        if (id !== undefined) await driver.remove({ id, name: '' });
-      }
-      await restoreRows(connection, kept);
-    });
+    await northbound.use();
+    // Without a database our daemon has never run.
+    for (const id of owner === '' ? [] : northbound.networks()) await northbound.remove(id);
+    await withOvsdb(kept.northbound, (connection) => restoreRows(connection, kept));
   } finally {
-    driver.close();
+    northbound.close();
   }
-  rmSync(keptPath(dir));
+  await forgetOverlays(dir);
+}
+
+/** Removes what the way back needed. */
+export async function forgetOverlays(dir: string): Promise<void> {
+  const kept = readKept(dir);
+  const member = kept?.member;
+  if (kept !== undefined && member !== undefined) await withOvsdb(kept.northbound, (connection) => forgetReturns(connection, member));
+  rmSync(keptPath(dir), { force: true });
+}
+
+const firstSwitch = ({ rows }: Kept) => ({
+  table: SWITCH,
+  where: [['name', '==', rows.find(({ table }) => table === SWITCH)?.columns['name'] ?? '']],
+});
+
+/** Our rows can have the same names as those of the source, but they name an owner. */
+async function isRestored(connection: OvsdbConnection, kept: Kept): Promise<boolean> {
+  const [result] = await connection.transact(DATABASE, [{ op: 'select', ...firstSwitch(kept), columns: ['external_ids'] }]);
+  return (result?.rows ?? []).some((row) => ownerOf(row) === undefined);
 }
 
 async function restoreRows(connection: OvsdbConnection, kept: Kept): Promise<void> {
-  const name = kept.rows.find(({ table }) => table === SWITCH)?.columns['name'] ?? '';
-  const first = { table: SWITCH, where: [['name', '==', name]], columns: ['name'] };
-  const isThere = async (): Promise<boolean> => {
-    const [result] = await connection.transact(DATABASE, [{ op: 'select', ...first }]);
-    return (result?.rows ?? []).length > 0;
-  };
-  if (await isThere()) return;
+  if (await isRestored(connection, kept)) return;
   const { rows, ids } = await readRows(connection, {
     ...{ prefix: kept.prefix, networks: new Set(kept.networks), acls: new Set(kept.acls) },
   });
   const gone = new Set(rows.map(({ uuid }) => uuid));
-  const isAbsent = { op: 'wait', timeout: 0, ...first, until: '==', rows: [] };
+  const isAbsent = { op: 'wait', timeout: 0, ...firstSwitch(kept), columns: ['name'], until: '==', rows: [] };
   const restored = insertionsOf(kept.rows, (uuid) => ids.has(uuid) && !gone.has(uuid));
   try {
     await connection.transact(DATABASE, [isAbsent, ...deletionsOf(rows), ...restored]);
   } catch (error) {
     // Another member was faster.
-    if (!(await isThere())) throw error;
+    if (!(await isRestored(connection, kept))) throw error;
   }
 }
 
-/** Also those that were made since. */
-function ownNetworks(database: string): number[] {
-  if (!existsSync(database)) return [];
+/** Empty: there is no database. */
+function clusterOf(database: string): string {
+  if (!existsSync(database)) return '';
   const own = Connection.open(database, { readonly: true });
   try {
-    return own.all<{ id: number }>('SELECT id FROM networks WHERE type = ?', OVN_TYPE).map(({ id }) => id);
+    return own.get<{ cluster: string }>('SELECT cluster FROM replica')?.cluster ?? '';
   } finally {
     own.close();
   }

@@ -46,15 +46,18 @@ import type { KeptRow } from './northbound-copy.js';
 import { openPools, refuseBoundSnapshots, releasePools } from './open-pools.js';
 import { refuseOrphans } from './orphans.js';
 import {
+  forgetOverlays,
   giveBackOverlays,
   keepOverlays,
   keepAddresses,
+  leaveOverlays,
   overlayNetworks,
   readOverlays,
   requireOvn,
   takeOverlays,
 } from './overlay-networks.js';
 import { awaitMembers, hasQuorum, lacksQuorum, markPending, requireAllMembers } from './own-cluster.js';
+import { takenMember } from './returned-members.js';
 import { clonedSnapshots, completeUnshift, ownerFindings, shiftBack, shiftedTrees, unshift, unshiftedSql } from './shifted-owners.js';
 import { unmountPoolsOfSnap } from './snap-mounts.js';
 import { socketUsers } from './socket-users.js';
@@ -215,13 +218,14 @@ export class Takeover {
     if (isDriver) await round.publish(this.makePlan(source, global, ready, await readOverlays(source.kind, global, local)));
     else this.tell('Waiting for the member on which "lxd-to-incus" runs without --cluster-member');
     const plan = await round.plan();
+    const member = takenMember(plan.cluster, local, plan.members.find(({ name }) => name === source.member)?.address ?? '');
     this.tell('Stopping the instances of this member');
     await stopInstances(clientOf(daemon), journal.current.ran);
     const wait = (missing: readonly string[]): void => this.tell(`Waiting for the instances of ${missing.join(', ')}`);
     if (isDriver) {
       // The others go on when this member says that it has stopped, too.
       await round.everybodyIs('stopped', wait, [source.member]);
-      const overlays = await takeOverlays(this.dir, source.kind, global, local);
+      const overlays = await takeOverlays(this.dir, source.kind, global, local, member);
       await round.report({ ...place, stage: 'stopped', overlays });
       await round.leave({ ...place, overlays });
       return plan;
@@ -229,7 +233,7 @@ export class Takeover {
     await round.report({ ...place, stage: 'stopped' });
     const reports = await round.everybodyIs('stopped', wait);
     const overlays = [...reports.values()].flatMap((report) => report.overlays ?? []);
-    if (overlays.length > 0) keepOverlays(this.dir, source.kind, global, local, overlays);
+    if (overlays.length > 0) keepOverlays(this.dir, source.kind, global, local, overlays, member);
     await round.leave(place);
     return plan;
   }
@@ -346,9 +350,7 @@ export class Takeover {
     journal.change({ stage: 'returning' });
     this.tell(`Restoring ${source}`);
     await this.finishShift(journal);
-    await giveBackOverlays(this.dir, this.settings.paths.database).catch((error: unknown) => {
-      throw faultFrom('Could not restore the networks of OVN. Start OVN, and run "lxd-to-incus --back" again', error);
-    });
+    await leaveOverlays(this.dir, this.settings.paths.database).catch(throwOverlayFault);
     if (journal.current.steps.length > 0) await this.leavePools(journal);
     journal.undo();
     const { shifted, ran, isClustered, wrongOwners = [] } = journal.current;
@@ -365,6 +367,8 @@ export class Takeover {
         if (isClustered) await this.startSourceMember(source, sourceDaemon, nextInterrupt?.());
         else await startDaemon(sourceDaemon, this.sourceOutput);
       }
+      // The source's cluster has a quorum, whichever members were its voters in the end.
+      await giveBackOverlays(this.dir).catch(throwOverlayFault);
       if (isClustered) await forgetRound(sqlOf(sourceDaemon, 'global'));
       await autostartDone(sourceDaemon);
       failures.push(...(await startAgain(clientOf(sourceDaemon), ran)));
@@ -422,6 +426,9 @@ export class Takeover {
     const { stage, sourceDir, sourceDaemon, isClustered } = journal.current;
     if (stage !== 'taken') throw new Fault('precondition', 'The takeover is not complete. Run "lxd-to-incus --back" first');
     if (isClustered) await requireAllMembers(await runningDaemon(this.settings.paths.socket, OWN_UNITS));
+    await forgetOverlays(this.dir).catch((error: unknown) =>
+      this.tell(`Could not remove address sets named "incus_returned_*" from OVN, if there are any: ${messageOf(error)}`),
+    );
     journal.end();
     await removeKeptProgram(sourceDaemon);
     this.tell('The takeover is final');
@@ -466,6 +473,10 @@ export class Takeover {
   private ownPlace(): DaemonPlace {
     return ownPlace(this.dir, this.program);
   }
+}
+
+function throwOverlayFault(error: unknown): never {
+  throw faultFrom('Could not restore the networks of OVN. Start OVN, and run "lxd-to-incus --back" again', error);
 }
 
 /** When our package replaced that of a stock Incus, it kept the daemon's program for the way back. No package owns it now. */

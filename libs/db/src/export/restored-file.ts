@@ -23,6 +23,8 @@ export interface ExportedDatabase {
   readonly logIndex: number;
   readonly revision: number;
   readonly certificate: ExportedCertificate;
+  /** The ID of the cluster that it was exported from. Empty: it was converted from a different program's database. */
+  readonly cluster: string;
 }
 
 /** @throws Fault `not-found`, `invalid`: it is no exported database. */
@@ -32,8 +34,8 @@ export function readExported(path: string): ExportedDatabase {
   try {
     database = new Database(path, { readonly: true });
     if (database.pragma('quick_check', { simple: true }) !== 'ok') throw new Fault('invalid', `${path} is damaged`);
-    const replica = database.prepare('SELECT log_index AS logIndex, revision FROM replica').get() as
-      | { logIndex: number; revision: number }
+    const replica = database.prepare('SELECT log_index AS logIndex, revision, cluster FROM replica').get() as
+      | { logIndex: number; revision: number; cluster: string }
       | undefined;
     if (replica === undefined) throw new Fault('invalid', `${path} is no exported database`);
     const members = database

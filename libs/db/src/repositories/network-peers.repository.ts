@@ -36,6 +36,16 @@ export const listNetworkPeers = (view: View, networkId?: number): NetworkPeerRec
     : view.all<Row>(`${SELECT} WHERE p.network_id = ? ORDER BY p.name`, networkId)
   ).map((row) => ({ ...row, config: parseConfig(row.config), targetId: row.targetId ?? undefined }));
 
+/** Each with the name of its network. */
+export const listPeersOfProject = (view: View, project: string): (NetworkPeerRecord & { readonly network: string })[] =>
+  view
+    .all<{ id: number; name: string }>(
+      `SELECT n.id, n.name FROM networks n JOIN projects pr ON pr.id = n.project_id
+       WHERE pr.name = ? AND n.id IN (SELECT network_id FROM networks_peers) ORDER BY n.id`,
+      project,
+    )
+    .flatMap(({ id, name }) => listNetworkPeers(view, id).map((peer) => ({ ...peer, network: name })));
+
 const configOf = (id: number) => ({ table: 'networks_peers_config', owner: 'network_peer_id', id }) as const;
 
 export type NewNetworkPeer = Omit<NetworkPeerRecord, 'id' | 'targetId'>;

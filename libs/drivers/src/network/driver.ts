@@ -61,8 +61,8 @@ export interface NicReservation {
   readonly yields?: boolean;
   /** Names the interface in OVN, whatever the instance is called. */
   readonly portKey?: string;
-  /** What it had under a server whose place we took: it stays, as long as nobody else has it. */
-  readonly formerIpv4?: string | undefined;
+  /** On an OVN network, the addresses that the database has for it: `volatile.NAME.last_state.ip_addresses`. */
+  readonly storedAddresses?: readonly string[];
   /** Options of the device, for networks that carry them out themselves. */
   readonly config?: Readonly<Record<string, string>>;
 }
@@ -71,8 +71,6 @@ export type NicRelease = Pick<NicReservation, 'instanceKey' | 'device'> &
   Partial<Pick<NicReservation, 'hwaddr' | 'dnsName' | 'portKey'>> & {
     /** Only the reservation ends: what was leased to the interface by DHCP runs out by itself. */
     readonly keepsLeases?: boolean;
-    /** The instance may still exist under another name or on another member. Its port in OVN stays then. */
-    readonly isMoved?: boolean;
   };
 
 /** What is reserved for a NIC in the end. */

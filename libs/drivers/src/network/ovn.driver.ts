@@ -1,8 +1,10 @@
+import { isDeepStrictEqual } from 'node:util';
 import { networkNameError, requireName } from '@incus/api/names.js';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, faultFrom } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/go-text.js';
 import type { NetworkLoadBalancerState } from '@incus/api/network-load-balancer.js';
 import type { NetworkLease, NetworkState } from '@incus/api/network.js';
+import type { BridgeOwner } from '../ovsdb/bridge-owners.js';
 import { OpenVSwitch } from '../ovsdb/open-vswitch.js';
 import { type OvsdbRemote, withOvsdb } from '../ovsdb/ovsdb-connection.js';
 import { referredRows } from '../ovsdb/ovsdb-values.js';
@@ -17,17 +19,20 @@ import { tunnelMtu } from './ovn/ovn-mtu.js';
 import { ovnNames, portName } from './ovn/ovn-names.js';
 import { ruleRows } from './ovn/ovn-acl-rows.js';
 import { healthOf, probeRows } from './ovn/ovn-balancer-rows.js';
-import type { AddressedPort, OvnLoadBalancer, OvnNetwork, OvnPort } from './ovn/ovn-network.js';
+import type { OvnLoadBalancer, OvnNetwork, OvnPort } from './ovn/ovn-network.js';
 import { OvnTransits } from './ovn/ovn-transits.js';
-import { rowName } from './ovn/northbound-rows.js';
+import { NetworkPorts, noAddressFor } from './ovn/network-ports.js';
+import { surplusOfNetwork } from './ovn/northbound-removals.js';
+import { changesOf, rowName } from './ovn/northbound-rows.js';
+import { chassisOf, externalPortsOf, gatewaysOf } from './ovn/member-rows.js';
 import { networkRows } from './ovn/ovn-network-rows.js';
 import { addressesOf, singlePortRows } from './ovn/ovn-port-rows.js';
 import { checkOvnConfig } from './ovn/ovn-rules.js';
 import { hasTunnels, tunnelInterfaces } from './ovn/ovn-tunnels.js';
-import { PortAddressing, withUniqueAddresses } from './ovn/port-addresses.js';
 import { routerMac } from './ovn/router-mac.js';
+import { givenNetwork, type StoredNetwork } from './ovn/stored-network.js';
 import { connectUplink, disconnectUplinks } from './ovn/uplink-links.js';
-import { canonicalConfig, canonicalValue } from './canonical-values.js';
+import { canonicalConfig } from './canonical-values.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -38,6 +43,10 @@ export interface OvnDriverOptions {
   readonly integrationBridge: () => string;
   /** Whose networks these are. */
   readonly owner: () => string;
+  /** Tells this daemon from others that share the host's Open vSwitch, whichever cluster it is in. Default: the owner. */
+  readonly varDir?: string;
+  /** A network as the cluster's database has it. Default: as the arguments of each call have it. */
+  readonly stored?: (network: number) => StoredNetwork;
   readonly memberId: () => number;
   /** The same on all members: routers get MAC addresses that are stable and differ between clusters. */
   readonly macSeed: () => string;
@@ -52,14 +61,14 @@ export interface OvnDriverOptions {
  * Networks that OVN spreads over all members.
  *
  * 1. The database of OVN is made to match the specification, whatever it has: create, update and repair are one, and one transaction.
- * 2. On this host there is only the way to the uplink. Interfaces are attached with their instance.
+ * 2. Only committed state is written to OVN. A NIC's addresses are stored before its port is written.
+ * 3. Rows of others are neither changed nor deleted (`OwnRows`).
+ * 4. On this host there is only the way to the uplink. Interfaces are attached with their instance.
  */
 export class OvnDriver implements NetworkDriver {
   readonly type = 'ovn';
   private readonly northbound: Northbound;
   private readonly activeChassis: ActiveChassis;
-  /** Calls of {@link reserve} so far. */
-  private reserved = 0;
   /** Ways to other OVN deployments. */
   readonly transits: OvnTransits;
 
@@ -97,18 +106,22 @@ export class OvnDriver implements NetworkDriver {
     return filled;
   }
 
+  /** A configuration that is not committed yet is tried on this host and checked against OVN, but not written there. */
   async converge(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
     this.validate(spec.name, spec.config);
     const uplink = spec.overlay?.uplink;
-    const { reserved } = this;
+    const stored = this.stored(spec, reservations);
     await this.northbound.use();
+    this.northbound.rowsOf(spec.id).requireNotForeign();
     try {
-      if (uplink !== undefined) await connectUplink(this.openVSwitch, uplink);
+      if (uplink !== undefined) await connectUplink(this.openVSwitch, uplink, this.bridgeOwner);
       const external = await this.externalOf(spec);
-      await this.apply(spec, reservations, external);
-      this.repeatIfOutdated(reserved);
+      const isCommitted = isDeepStrictEqual({ ...stored.spec()?.config }, { ...spec.config });
+      if (!isCommitted) this.check(spec, stored);
+      const [failure] = isCommitted ? await this.apply(spec, stored, external) : [];
       await this.connectExternal(spec, external);
-      await this.dropUplinks();
+      if (isCommitted) await this.dropUplinks();
+      if (failure !== undefined) throw failure;
     } catch (error) {
       // The caller forgets a new network that failed: its rows and its way to the uplink have to be swept.
       this.options.onForeignChange?.();
@@ -117,68 +130,83 @@ export class OvnDriver implements NetworkDriver {
   }
 
   async applyRules(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
-    const { reserved } = this;
-    await this.apply(spec, reservations, await this.externalOf(spec));
-    this.repeatIfOutdated(reserved);
+    const [failure] = await this.apply(spec, this.stored(spec, reservations), await this.externalOf(spec));
+    if (failure !== undefined) throw failure;
   }
 
-  /** A comparison removes the ports that were added after it got its list. @param reserved The count at that time. */
-  private repeatIfOutdated(reserved: number): void {
-    if (this.reserved !== reserved) this.options.onForeignChange?.();
+  /** @returns Failures of single NICs and links. They do not keep the rest of the network from being written. */
+  private async apply(given: NetworkSpec, stored: StoredNetwork, external: readonly ExternalInterface[]): Promise<Fault[]> {
+    const here = { member: this.options.memberId(), name: (await this.openVSwitch.chassis()).name };
+    const { links, failures } = await this.transits.linksOf(given);
+    let unaddressed: readonly NicReservation[] = [];
+    await this.northbound.changeNetwork(given.id, {
+      prepare: () => this.storeAddresses(given.id, stored),
+      rows: (own) => {
+        const [spec, nics] = [stored.spec(), stored.nics()];
+        if (spec === undefined) return [];
+        const ports = new NetworkPorts(own, spec.config, nics);
+        if (ports.unstored.size > 0) return undefined;
+        ({ unaddressed } = ports);
+        return networkRows({
+          ...this.networkOf(spec, ports.portsOf(nics, spec.project)),
+          chassis: gatewaysOf(own, spec, here),
+          externalPorts: externalPortsOf(own, spec, here.member, external),
+          transits: links.map((link) => this.transits.current(own, link)),
+        });
+      },
+    });
+    return [...unaddressed.map(noAddressFor), ...failures];
   }
 
-  private async apply(spec: NetworkSpec, reservations: readonly NicReservation[], external: readonly ExternalInterface[]): Promise<void> {
-    const { name } = await this.openVSwitch.chassis();
-    const transits = await this.transits.linksOf(spec);
-    await this.northbound.changeNetwork(spec.id, () =>
-      networkRows({
-        ...this.networkOf(spec, withUniqueAddresses(reservations), name),
-        externalPorts: this.externalPorts(spec, external),
-        transits: transits.map((link) => this.transits.current(link)),
-      }),
-    );
+  /** @throws Fault if a NIC would lose its address, or a row clashes with a foreign one */
+  private check(proposed: NetworkSpec, stored: StoredNetwork): void {
+    const [own, nics] = [this.northbound.rowsOf(proposed.id), stored.nics()];
+    const ports = new NetworkPorts(own, proposed.config, nics);
+    const { unaddressed } = new NetworkPorts(own, stored.spec()?.config ?? {}, nics);
+    const [lost] = ports.unaddressed.slice(unaddressed.length);
+    if (lost !== undefined) throw noAddressFor(lost);
+    const rows = networkRows(this.networkOf(proposed, ports.portsOf(nics, proposed.project)));
+    own.transaction([...changesOf(own, rows), ...surplusOfNetwork(own, rows)]);
+  }
+
+  private async storeAddresses(id: number, stored: StoredNetwork): Promise<void> {
+    await stored.catchUp();
+    await stored.storeAddresses((config, nics) => new NetworkPorts(this.northbound.rowsOf(id), config, nics).unstored);
   }
 
   async remove(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
-    await this.connectExternal(network, []);
     await this.northbound.remove(network.id);
+    await this.connectExternal(network, []);
     this.transits.forget(network.id);
     await this.dropUplinks();
   }
 
   /** The rules are on port groups: interfaces are not looked at. */
-  async applyAccessLists(spec: NetworkSpec): Promise<boolean> {
-    await this.northbound.use();
-    const { rows } = this.northbound;
-    const names = ovnNames(spec.id);
-    if (rows.find('Logical_Switch', names.insideSwitch) === undefined) return false;
-    await this.northbound.changeAccessLists(spec.id, () => {
-      const network = this.networkOf(spec, [], '');
-      const isHeld = ({ id }: { readonly id: number }): boolean =>
-        referredRows(rows.row('Port_Group', rows.find('Port_Group', names.aclGroup(id)))?.['ports']).length > 0;
-      return ruleRows(
-        network,
-        network.acls.filter(isHeld).map(({ name }) => name),
-      );
+  async applyAccessLists(given: NetworkSpec): Promise<boolean> {
+    const stored = this.stored(given, []);
+    let isThere = false;
+    await this.northbound.changeAccessLists(given.id, {
+      prepare: () => stored.catchUp(),
+      rows: (own) => {
+        isThere = own.anchor !== undefined;
+        const network = this.networkOf(stored.spec() ?? given, []);
+        const held = network.acls.filter(({ id }) => referredRows(own.get('Port_Group', own.names.aclGroup(id))?.['ports']).length > 0);
+        return ruleRows(
+          network,
+          held.map(({ name }) => name),
+        );
+      },
     });
-    return true;
+    return isThere;
   }
 
   /** Another member becomes the gateway. */
   async stop(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
     await this.connectExternal(network, []);
-    const { id } = network;
-    const names = ovnNames(id);
-    const own = names.row('chassis', this.options.memberId());
-    await this.northbound.use();
-    // It may belong to somebody else by now: "lxd-to-incus --back" gives networks back member by member.
-    if (!this.northbound.networks().includes(id)) return;
-    await this.northbound.changeRows(id, () => {
-      const group = this.northbound.rows.row('HA_Chassis_Group', this.northbound.rows.find('HA_Chassis_Group', names.chassisGroup));
-      if (group === undefined) return [];
-      const others = [...this.chassisOf(id).keys()].map((member) => names.row('chassis', member)).filter((key) => key !== own);
-      const refs = { ha_chassis: others.map((key) => rowName('HA_Chassis', key)) };
-      return [{ table: 'HA_Chassis_Group', key: names.chassisGroup, columns: {}, refs }];
+    await this.northbound.changeRows(network.id, (own) => {
+      const others = [...chassisOf(own).keys()].filter((member) => member !== this.options.memberId());
+      const refs = { ha_chassis: others.map((member) => rowName('HA_Chassis', own.names.row('chassis', member))) };
+      return [{ table: 'HA_Chassis_Group', key: own.names.chassisGroup, columns: {}, refs, isPart: true }];
     });
   }
 
@@ -186,29 +214,59 @@ export class OvnDriver implements NetworkDriver {
     // Its rows are called by its number.
   }
 
-  async reserve(spec: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses> {
-    let port: OvnPort | undefined;
-    this.reserved += 1;
+  /** For a NIC that is about to be committed. Changes nothing. @throws Fault if its port could not be written now */
+  async admit(spec: NetworkSpec, nic: NicReservation): Promise<void> {
     await this.northbound.use();
-    await this.northbound.changePort(spec.id, portName(spec.id, nic), () => {
-      const others = this.otherPorts(spec.id, nic);
-      const taken = [...others.map(({ ipv4 }) => ipv4), ...others.map(({ ipv6 }) => ipv6)].filter((address) => address !== undefined);
-      const network = this.networkOf(spec, withUniqueAddresses([nic], nic.yields === true ? taken : []), '', taken);
-      port = network.ports[0];
-      if (port === undefined) return [];
-      // Only a comparison of the whole network can give the other port a different address.
-      if (taken.includes(port.ipv4 ?? '') || taken.includes(port.ipv6 ?? '')) this.options.onForeignChange?.();
-      return [...singlePortRows(network, port), ...probeRows(network, ovnNames(spec.id), [port, ...others])];
-    });
-    return { ipv4: port?.ipv4, ipv6: port?.ipv6 };
+    const own = this.northbound.rowsOf(spec.id);
+    own.requireNotForeign();
+    const name = portName(spec.id, nic);
+    const known = this.stored(spec, []).nics();
+    const at = known.findIndex((other) => portName(spec.id, other) === name);
+    const ports = new NetworkPorts(own, spec.config, at < 0 ? [...known, nic] : known.with(at, nic));
+    const [port] = ports.portsOf([nic], spec.project);
+    if (port === undefined) throw noAddressFor(nic);
+    own.transaction(changesOf(own, singlePortRows(this.networkOf(spec, [port]), port)));
   }
 
-  async release({ id }: NetworkSpec, nic: NicRelease): Promise<void> {
+  /** Writes the port of a committed NIC, as the database has it. */
+  async reserve(given: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses> {
+    const [stored, name] = [this.stored(given, [nic]), portName(given.id, nic)];
+    let needsAll = false;
+    await this.northbound.changePort(given.id, name, {
+      prepare: () => this.storeAddresses(given.id, stored),
+      rows: (own) => {
+        const [spec, nics] = [stored.spec(), stored.nics()];
+        const found = nics.find((one) => portName(given.id, one) === name);
+        if (spec === undefined || found === undefined) return [];
+        const ports = new NetworkPorts(own, spec.config, nics);
+        if (ports.unstored.has(found)) return undefined;
+        const [port] = ports.portsOf([found], spec.project);
+        if (port === undefined) throw noAddressFor(found);
+        const others = ports.present.filter((other) => other.name !== name);
+        // The northbound database was lost, or a fixed address was taken from a different NIC.
+        needsAll =
+          own.anchor === undefined || others.some(({ ipv4, ipv6 }) => (ipv4 && ipv4 === port.ipv4) || (ipv6 && ipv6 === port.ipv6));
+        const network = this.networkOf(spec, [port]);
+        return [...singlePortRows(network, port), ...probeRows(network, own.names, [port, ...others])];
+      },
+    });
+    // Failures of other NICs and of links do not concern this NIC. The next comparison of the network reports them.
+    if (needsAll) await this.apply(given, stored, await this.externalOf(given));
+    return addressesOf(this.northbound.rowsOf(given.id).get('Logical_Switch_Port', name) ?? {});
+  }
+
+  /** Removes the port of a NIC, unless the database still has the NIC. */
+  async release(given: NetworkSpec, nic: NicRelease): Promise<void> {
+    const [stored, name] = [this.stored(given, []), portName(given.id, nic)];
     try {
-      await this.northbound.removePort(id, portName(id, nic));
+      await this.northbound.removePort(given.id, name, {
+        prepare: () => stored.catchUp(),
+        isGone: () => !stored.nics().some((one) => portName(given.id, one) === name),
+      });
     } catch (error) {
       // An instance can go while OVN is away: its port goes when the network is compared with the database again.
       if (!(error instanceof Fault) || error.kind !== 'unavailable') throw error;
+      this.options.onForeignChange?.();
     }
   }
 
@@ -217,9 +275,10 @@ export class OvnDriver implements NetworkDriver {
     const gateways = subnetsOf(spec.config).map(({ address }) => ({
       ...{ hostname: `${spec.name}.gw`, hwaddr: '', address, type: 'gateway', location: '' },
     }));
+    const own = this.northbound.rowsOf(spec.id);
     const leases = known.flatMap((nic) => {
-      const port = this.portRow(portName(spec.id, { instanceKey: '', device: '', ...nic }));
-      return [port?.ipv4, port?.ipv6].flatMap((address) => {
+      const port = addressesOf(own.get('Logical_Switch_Port', portName(spec.id, { instanceKey: '', device: '', ...nic })) ?? {});
+      return [port.ipv4, port.ipv6].flatMap((address) => {
         if (address === undefined) return [];
         const type = address === nic.ipv4 || address === nic.ipv6 ? 'static' : 'dynamic';
         return [{ hostname: nic.hostname, hwaddr: nic.hwaddr.toLowerCase(), address, type, location: nic.location ?? location }];
@@ -261,13 +320,25 @@ export class OvnDriver implements NetworkDriver {
     return healthOf(balancer, monitors);
   }
 
-  /** Takes networks off that no network of the cluster stands for. @param isKnown By the network's id. */
-  async sweep(isKnown: (id: number) => boolean): Promise<number[]> {
+  /**
+   * Removes our networks that the cluster's database no longer has, and links to uplinks that no network uses.
+   * @param storedIds Reads the IDs of the networks, with all changes that were committed before the call.
+   * @throws Fault if OVN or the database does not answer. A failure of one network is returned.
+   */
+  async sweep(storedIds: () => Promise<readonly number[]>): Promise<{ readonly removed: number[]; readonly failures: Fault[] }> {
     await this.northbound.use();
-    const surplus = [...new Set(this.northbound.networks().filter((id) => !isKnown(id)))];
-    for (const id of surplus) await this.northbound.remove(id);
-    await this.dropUplinks();
-    return surplus;
+    // In this order: a network is committed before its rows are written.
+    const present = this.northbound.networks();
+    const known = new Set(await storedIds());
+    const removed: number[] = [];
+    const failures: Fault[] = [];
+    for (const id of present.filter((one) => !known.has(one)))
+      await this.northbound.remove(id).then(
+        () => removed.push(id),
+        (error: unknown) => failures.push(faultFrom(`Failed to remove the rows of deleted network ${id}`, error)),
+      );
+    await this.dropUplinks().catch((error: unknown) => failures.push(faultFrom('Failed to remove unused links to uplinks', error)));
+    return { removed, failures };
   }
 
   close(): void {
@@ -280,7 +351,17 @@ export class OvnDriver implements NetworkDriver {
     return new OpenVSwitch(this.options.openVSwitch());
   }
 
+  private get bridgeOwner(): BridgeOwner {
+    return { cluster: this.options.owner(), daemon: this.options.varDir ?? this.options.owner() };
+  }
+
+  private stored(spec: NetworkSpec, nics: readonly NicReservation[]): StoredNetwork {
+    return this.options.stored?.(spec.id) ?? givenNetwork(spec, nics);
+  }
+
   private async connectExternal({ id, name }: Pick<NetworkSpec, 'id' | 'name'>, wanted: readonly ExternalInterface[]): Promise<void> {
+    // The interfaces with this prefix are those of the other owner.
+    if (this.northbound.rowsOf(id).isForeign) return;
     const prefix = ovnNames(id).externalPorts(this.options.memberId());
     const missing = await connectExternal(this.openVSwitch, { bridge: this.options.integrationBridge(), prefix, wanted });
     for (const link of missing) this.options.warn?.(`Skipping attaching missing external interface ${link} to ${name}`);
@@ -295,101 +376,21 @@ export class OvnDriver implements NetworkDriver {
     return active === own.name ? [...listed, ...(await tunnelInterfaces(name, canonicalConfig(config)))] : listed;
   }
 
-  /** Those of this member, and those that others have added. */
-  private externalPorts({ id, overlay }: NetworkSpec, own: readonly ExternalInterface[]): string[] {
-    const names = ovnNames(id);
-    const prefixes = (overlay?.members ?? []).filter((member) => member !== this.options.memberId()).map(names.externalPorts);
-    const others = this.insidePorts(id).filter((port) => prefixes.some((prefix) => port.startsWith(prefix)));
-    return [...others, ...own.map((external) => `${names.externalPorts(this.options.memberId())}${external.name}`)];
-  }
-
-  private insidePorts(id: number): string[] {
-    const { rows } = this.northbound;
-    const ports = referredRows(rows.row('Logical_Switch', rows.find('Logical_Switch', ovnNames(id).insideSwitch))?.['ports']);
-    return ports.map((uuid) => String(rows.row('Logical_Switch_Port', uuid)?.['name']));
-  }
-
-  private networkOf(spec: NetworkSpec, given: readonly NicReservation[], chassis: string, taken: readonly string[] = []): OvnNetwork {
-    const { id, forwards = [], overlay } = spec;
-    const config = canonicalConfig(spec.config);
-    const reservations = given.map(canonicalNic);
-    const known = reservations.map((nic) => ({ nic, current: this.portRow(portName(id, nic)) }));
-    const fixed = reservations.flatMap(({ ipv4 }) => ipv4 ?? []);
-    const addressing = new PortAddressing(config, [...taken, ...fixed]);
-    const rank = ({ nic, current }: (typeof known)[number]): number => (current !== undefined ? 0 : nic.formerIpv4 !== undefined ? 1 : 2);
-    // Who has an address keeps it, whoever is new.
-    const ports = [...known]
-      .sort((a, b) => rank(a) - rank(b))
-      .map(({ nic, current }) => {
-        const isBare = nic.config?.['ipv4.address'] === 'none' && nic.config['ipv6.address'] === 'none';
-        const addresses = addressing.assign({ ...nic, ipv4: nic.ipv4, ipv6: nic.ipv6, isBare, current: current?.ipv4 ?? nic.formerIpv4 });
-        // A project's own network has only its instances, whose names differ without that of the project.
-        const dnsName = nic.dnsName.endsWith(`.${spec.project}`) ? nic.dnsName.slice(0, nic.dnsName.indexOf('.')) : nic.dnsName;
-        const carrier = nic.config?.['nested'];
-        return {
-          ...{ name: portName(id, nic), dnsName, hwaddr: nic.hwaddr, config: nic.config ?? {}, ...addresses },
-          ...(carrier ? { parent: portName(id, { ...nic, device: carrier }) } : {}),
-        };
-      });
+  private networkOf({ id, config: given, forwards = [], overlay }: NetworkSpec, ports: readonly OvnPort[]): OvnNetwork {
+    const config = canonicalConfig(given);
     return {
       ...{ id, config, forwards, ports, hwaddr: this.routerMac(id, config) },
       uplink: overlay?.uplink && { ...overlay.uplink, config: canonicalConfig(overlay.uplink.config) },
       acls: overlay?.acls ?? [],
       loadBalancers: overlay?.loadBalancers ?? [],
       peers: overlay?.peers ?? [],
-      ...{ externalPorts: [], transits: [] },
-      chassis: this.gatewaysOf(spec, chassis),
+      ...{ externalPorts: [], transits: [], chassis: [] },
     };
   }
 
-  /** @param own What Open vSwitch calls this member. */
-  private gatewaysOf({ id, overlay }: NetworkSpec, own: string): OvnNetwork['chassis'] {
-    const members = new Set(overlay?.members ?? []);
-    const present = [...this.chassisOf(id)].filter(([member]) => members.has(member));
-    const all = new Map([...present, [this.options.memberId(), own] as const]);
-    if (overlay?.uplink?.config['parent'] === 'none') all.delete(this.options.memberId());
-    const wanted = [...all].filter(([member]) => overlay?.gateways?.includes(member) ?? true);
-    // Each member adds itself: the former gateways stay until one of the new ones has done so.
-    return (wanted.length === 0 ? present : wanted).map(([member, name]) => ({ member, name }));
-  }
-
-  private portRow(port: string): ReturnType<typeof addressesOf> | undefined {
-    const row = this.northbound.rows.row('Logical_Switch_Port', this.northbound.rows.find('Logical_Switch_Port', port));
-    return row && addressesOf(row);
-  }
-
-  /** All other interfaces of a network. */
-  private otherPorts(id: number, nic: NicReservation): AddressedPort[] {
-    const { rows } = this.northbound;
-    const ports = referredRows(rows.row('Logical_Switch', rows.find('Logical_Switch', ovnNames(id).insideSwitch))?.['ports']);
-    const own = rows.find('Logical_Switch_Port', portName(id, nic));
-    return ports
-      .filter((uuid) => uuid !== own)
-      .map((uuid) => {
-        const row = rows.row('Logical_Switch_Port', uuid) ?? {};
-        const { ipv4, ipv6 } = addressesOf(row);
-        return { name: String(row['name']), ipv4, ipv6 };
-      });
-  }
-
-  /** Members that can be the gateway, as they have said so. */
-  private chassisOf(id: number): Map<number, string> {
-    const prefix = `${ovnNames(id).row('chassis')}/`;
-    const { rows } = this.northbound;
-    const group = rows.row('HA_Chassis_Group', rows.find('HA_Chassis_Group', ovnNames(id).chassisGroup));
-    return new Map(
-      referredRows(group?.['ha_chassis']).flatMap((uuid) => {
-        const row = rows.row('HA_Chassis', uuid) ?? {};
-        const key = rows.keyOf('HA_Chassis', row) ?? '';
-        return key.startsWith(prefix) ? [[Number(key.slice(prefix.length)), String(row['chassis_name'])] as const] : [];
-      }),
-    );
-  }
-
   private async dropUplinks(): Promise<void> {
-    const ports = [...this.northbound.rows.rows('Logical_Switch_Port').values()].filter((row) => row['type'] === 'localnet');
-    const used = new Set(ports.map((row) => JSON.stringify(row['options'])));
-    await disconnectUplinks(this.openVSwitch, (uplink) => used.has(JSON.stringify(['map', [['network_name', uplink]]])));
+    const used = this.northbound.uplinks();
+    await disconnectUplinks(this.openVSwitch, this.bridgeOwner, (uplink) => used.has(uplink));
   }
 
   private routerMac(id: number, config: Config): string {
@@ -411,10 +412,3 @@ export class OvnDriver implements NetworkDriver {
     });
   }
 }
-
-const canonicalNic = (nic: NicReservation): NicReservation => ({
-  ...nic,
-  ipv4: nic.ipv4 && canonicalValue(nic.ipv4),
-  ipv6: nic.ipv6 && canonicalValue(nic.ipv6),
-  config: canonicalConfig(nic.config ?? {}),
-});

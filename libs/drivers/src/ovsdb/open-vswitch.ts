@@ -1,5 +1,6 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { listItems } from '@incus/api/go-text.js';
+import { type BridgeOwner, isOwnBridge, marksOf, requireFreeBridge, requireFreeMapping, type UplinkFacts } from './bridge-owners.js';
 import { OvsdbConflict, type OvsdbConnection, type OvsdbOperation, type OvsdbRemote, whereIs, withOvsdb } from './ovsdb-connection.js';
 import { mapEntries, ovsdbMap, ovsdbSet, ovsdbUuid, type OvsdbRow, referredRows } from './ovsdb-values.js';
 
@@ -61,23 +62,42 @@ export class OpenVSwitch {
     });
   }
 
-  /** Makes a bridge that leads to an uplink, and says so to OVN. Safe to repeat. */
-  async connectUplink(uplink: string, port: SwitchPort): Promise<void> {
+  /** Changes nothing. @throws Fault `conflict` if the bridge, the interface or the uplink's mapping belongs to somebody else */
+  async requireFreeUplink(uplink: string, port: SwitchPort, owner: BridgeOwner): Promise<void> {
+    await this.with(async (connection) => {
+      const facts = await uplinkFacts(connection, uplink, port.bridge);
+      const [row] = await select(connection, 'Port', 'name', port.name);
+      const holder = row && facts.bridges.find(({ ports }) => referredRows(ports).includes(idOf(row)));
+      requireFreeBridge(facts, { name: port.name, holder }, owner);
+    });
+  }
+
+  /** Makes a bridge that leads to an uplink, and says so to OVN. Safe to repeat. Call {@link requireFreeUplink} first. */
+  async connectUplink(uplink: string, port: SwitchPort, owner: BridgeOwner): Promise<void> {
     await this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
       const [bridge] = await select(connection, 'Bridge', 'name', port.bridge);
-      if (bridge === undefined) await transact(connection, newBridge(port.bridge, uuid, ids['ovn-bridge-datapath-type'] ?? ''));
+      const marks = marksOf(owner);
+      const mutations = [
+        ['external_ids', 'delete', ovsdbSet(Object.keys(marks))],
+        ['external_ids', 'insert', ovsdbMap(marks)],
+      ];
+      await transact(connection, [
+        ...(bridge === undefined ? newBridge(port.bridge, uuid, ids['ovn-bridge-datapath-type'] ?? '') : []),
+        { op: 'mutate', table: 'Bridge', where: whereIs('name', port.bridge), mutations },
+      ]);
       await addPort(connection, port);
       await setMappings(connection, uuid, ids, new Map([...mappingsOf(ids), [uplink, port.bridge]]));
     });
   }
 
   /** Tells OVN that a bridge of the operator is an uplink. Safe to repeat. @param bridge Undefined: it no longer is. */
-  async mapUplink(uplink: string, bridge: string | undefined): Promise<void> {
+  async mapUplink(uplink: string, bridge: string | undefined, owner: BridgeOwner): Promise<void> {
     await this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
       const mappings = mappingsOf(ids);
       if (bridge !== undefined && mappings.get(uplink) === bridge) return;
+      if (bridge !== undefined) requireFreeMapping(await uplinkFacts(connection, uplink, bridge), owner);
       if (bridge === undefined) mappings.delete(uplink);
       else mappings.set(uplink, bridge);
       const borrowed = [...new Set([...listItems(ids[BORROWED]), uplink])].filter((name) => mappings.has(name));
@@ -85,17 +105,17 @@ export class OpenVSwitch {
     });
   }
 
-  /** Removes the bridge of an uplink. Safe to repeat. */
-  async disconnectUplink(uplink: string): Promise<void> {
-    await this.with(async (connection) => {
+  /** Removes the bridge of an uplink and its mapping, if the bridge is ours. Safe to repeat. @returns Whether it was. */
+  disconnectUplink(uplink: string, owner: BridgeOwner): Promise<boolean> {
+    return this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
-      const mappings = new Map(mappingsOf(ids));
-      const name = mappings.get(uplink);
+      const mappings = mappingsOf(ids);
+      const [bridge] = await select(connection, 'Bridge', 'name', mappings.get(uplink) ?? '');
+      if (bridge === undefined || !isOwnBridge(bridge, owner)) return false;
       mappings.delete(uplink);
-      await setMappings(connection, uuid, ids, mappings);
-      const [bridge] = name === undefined ? [] : await select(connection, 'Bridge', 'name', name);
-      if (bridge === undefined) return;
-      await transact(connection, [mutation('Open_vSwitch', uuid, 'bridges', 'delete', idOf(bridge))]);
+      const deletion = mutation('Open_vSwitch', uuid, 'bridges', 'delete', idOf(bridge));
+      await transact(connection, [setting(uuid, MAPPINGS, mappingsText(mappings)), deletion]);
+      return true;
     });
   }
 
@@ -188,6 +208,14 @@ const mappingsOf = (ids: Readonly<Record<string, string>>): Map<string, string> 
       .filter((text) => text !== '')
       .map((text) => [text.slice(0, text.lastIndexOf(':')), text.slice(text.lastIndexOf(':') + 1)]),
   );
+
+async function uplinkFacts(connection: OvsdbConnection, uplink: string, bridge: string): Promise<UplinkFacts> {
+  const { ids } = await settings(connection);
+  const columns = ['name', 'ports', 'external_ids'];
+  const [result] = await connection.transact(DATABASE, [{ op: 'select', table: 'Bridge', where: [], columns }]);
+  const isBorrowed = listItems(ids[BORROWED]).includes(uplink);
+  return { uplink, bridge, bridges: result?.rows ?? [], mapped: mappingsOf(ids).get(uplink), isBorrowed };
+}
 
 async function setMappings(
   connection: OvsdbConnection,

@@ -40,7 +40,7 @@ import { InstancePlaces } from '../instance-places.js';
 import { IdMaps } from '../id-maps.js';
 import { eventOf } from '../instance-events.js';
 import { idmapJson, instanceKey, rootDisk } from '../instance-spec.js';
-import { reserveAll } from '../nic-reservations.js';
+import { followPorts, reserveAll } from '../nic-reservations.js';
 import { withOwnIdentity } from '../own-identity.js';
 import { PendingNames } from '../pending-names.js';
 import { randomMac } from '../random-mac.js';
@@ -192,6 +192,7 @@ export class BackupImportService {
         for (const { name } of snapshots) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
       });
     });
+    await followPorts(this.networks, undefined, nics);
   }
 
   private async unpack(plan: Plan, file: string, undo: Undo, signal: AbortSignal): Promise<void> {

@@ -29,7 +29,7 @@ import { eventOf } from '../instance-events.js';
 import type { InstanceMover } from '../instance-move.port.js';
 import { hostShutdownMs, InstancePowerService } from '../instance-power.service.js';
 import { InstanceRuntime } from '../instance-runtime.js';
-import { releaseAll, reservationsOf, reserveAll } from '../nic-reservations.js';
+import { followPorts, releaseAll, reservationsOf, reserveAll } from '../nic-reservations.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { LiveMoves } from './live-moves.service.js';
 import { type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
@@ -308,7 +308,12 @@ export class InstanceMoves implements InstanceMover {
   private async forget(instance: InstanceRecord): Promise<void> {
     try {
       await this.runtime.driver(instance.type).forget({ id: instance.id, key: this.specs.volumeOf(instance).key });
-      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance), isMoved: true });
+      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance) });
+      await followPorts(
+        this.networks,
+        instance,
+        this.store.readNow((view) => findInstanceById(view, instance.id)),
+      );
     } catch (error) {
       this.log.warn({ reason: messageOf(error), instance: instance.name }, 'could not delete all files of a moved instance');
     }

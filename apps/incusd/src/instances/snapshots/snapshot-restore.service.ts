@@ -13,6 +13,7 @@ import {
   setInstanceStateful,
   updateInstance,
 } from '@incus/db/repositories/instances.repository.js';
+import { isNicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
@@ -150,6 +151,7 @@ export class SnapshotRestoreService {
       });
     };
     await this.intents.run(volume, note, steps, () => this.volumes.finishRestore(volume));
+    await this.changes.followPorts(instance, restored);
   }
 
   private current(instanceId: number): InstanceRecord {
@@ -161,6 +163,7 @@ export class SnapshotRestoreService {
 
 /** Keys that tell of the present, whatever the snapshot remembers. */
 const OF_THE_PRESENT = ['volatile.last_state.power', READY_KEY, ORIGIN_KEY, GROUP_KEY];
+const isOfThePresent = (key: string): boolean => OF_THE_PRESENT.includes(key) || isNicAddressesKey(key);
 /** Names of host interfaces are chosen at each start. */
 const HOST_NAME = /^volatile\..+\.host_name$/;
 
@@ -177,8 +180,8 @@ function nextGeneration(instance: InstanceRecord): InstanceRecord {
 /** What it is by its snapshot, with a new generation. */
 function restoredFrom(view: View, instance: InstanceRecord, snapshot: InstanceSnapshotRecord): InstanceRecord {
   const trusted = withTrustedVolatile(getProject(view, instance.project), instance.type, snapshot.config, instance.config);
-  const remembered = Object.entries(trusted).filter(([key]) => !OF_THE_PRESENT.includes(key) && !HOST_NAME.test(key));
-  const present = Object.entries(instance.config).filter(([key]) => OF_THE_PRESENT.includes(key));
+  const remembered = Object.entries(trusted).filter(([key]) => !isOfThePresent(key) && !HOST_NAME.test(key));
+  const present = Object.entries(instance.config).filter(([key]) => isOfThePresent(key));
   const config: ConfigMap = {
     ...withOwnIdentity(view, Object.fromEntries([...remembered, ...present]), instance),
     'volatile.uuid.generation': randomUUID(),

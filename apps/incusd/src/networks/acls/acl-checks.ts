@@ -5,6 +5,7 @@ import { isPort, isUint8 } from '@incus/api/value-checks.js';
 import { isAddressSet } from '@incus/drivers/network/address-set-names.js';
 import { subjectFamily } from '@incus/drivers/network/acl-rules.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/list-limits.js';
+import { isPeerSubject, unknownPeer } from './peer-subjects.js';
 
 const ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;
 const STATES = ['enabled', 'disabled', 'logged'];
@@ -60,7 +61,7 @@ function variantsOf(list = ''): number {
 /**
  * Checks what an access list is to hold.
  *
- * @param isKnown Whether its project has an access list, or with a `$` a set of addresses, which rules may name.
+ * @param isKnown Whether its project has an ACL, with `$` an address set, or with `@` a network peer, which rules may name.
  * @param stored The ACL before the change.
  * @returns The content with its rules as they are kept.
  * @throws Fault `invalid`
@@ -78,10 +79,12 @@ export function checkedAcl(
   const [ingress, egress] = [put.ingress.map(normalRule), put.egress.map(normalRule)];
   for (const [direction, rules] of [['ingress', ingress] as const, ['egress', egress] as const]) {
     const seen = new Map<string, number>();
+    // A stored rule with an unknown name must not block changes of the other rules.
+    const kept = new Set(stored[direction].map((rule) => JSON.stringify(normalRule(rule))));
     for (const [index, rule] of rules.entries()) {
-      const error = ruleError(direction, rule, isKnown);
-      if (error !== undefined) throw invalid(`Invalid ${direction} rule ${index}: ${error}`);
       const text = JSON.stringify(rule);
+      const error = kept.has(text) ? undefined : ruleError(direction, rule, isKnown);
+      if (error !== undefined) throw invalid(`Invalid ${direction} rule ${index}: ${error}`);
       const twin = seen.get(text);
       if (twin !== undefined) throw invalid(`Duplicate of ${direction} rule ${twin}`);
       seen.set(text, index);
@@ -128,6 +131,7 @@ function subjectsOf(
     if (family === undefined && !subject.startsWith('@') && !SETS.includes(subject) && !isKnown(subject))
       return `Invalid subject ${quote(subject)}`;
     if (family === undefined && !mayName) return `Named subjects not allowed in ${quote(field)} for ${quote(direction)} rules`;
+    if (isPeerSubject(subject) && !isKnown(subject)) return unknownPeer(subject);
     found.add(family ?? 'name');
   }
   return found;

@@ -73,12 +73,15 @@ function byAcl<T>(users: readonly T[], aclsOf: (user: T) => readonly [project: s
   return index;
 }
 
+/** The subjects at the other end of its rules, which is where a rule can name an ACL. */
+export const aclsNamedBy = ({ ingress, egress }: Pick<NetworkAclRecord, 'ingress' | 'egress'>): ReadonlySet<string> =>
+  new Set([...ingress.flatMap((rule) => listItems(rule.source)), ...egress.flatMap((rule) => listItems(rule.destination))]);
+
 /** By project and name of a list, the lists whose rules name it: where they tell who is at the other end. */
 function mentionsIn(view: View): ReadonlyMap<string, readonly string[]> {
   const mentions = new Map<string, string[]>();
   for (const { project, name, ingress, egress } of listNetworkAcls(view, undefined)) {
-    const named = new Set([...ingress.flatMap((rule) => listItems(rule.source)), ...egress.flatMap((rule) => listItems(rule.destination))]);
-    for (const other of named) {
+    for (const other of aclsNamedBy({ ingress, egress })) {
       const key = `${project}/${other}`;
       const known = mentions.get(key);
       if (known === undefined) mentions.set(key, [name]);

@@ -10,6 +10,7 @@ import type { OvnAcl } from '@incus/drivers/network/ovn/ovn-network.js';
 import { memoized } from '@incus/base/memoized.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { setKey } from '../address-sets/address-sets-here.js';
+import { peersNamedBy, peerSubjects } from './peer-subjects.js';
 
 /**
  * The access lists that a `security.acls` option names.
@@ -40,18 +41,25 @@ export function namedAcls(view: View, project: string, option: string | undefine
  * The ACLs of a project as OVN networks need them. Address sets are written into the rules while that is cheap: members of earlier
  * releases do the same, and would undo anything else. Beyond that, the rules refer to the sets.
  */
-export function ovnAcls(view: View, project: string): OvnAcl[] {
+export function ovnAcls(view: View, project: string, onUnknownPeer?: (acl: string, subject: string) => void): OvnAcl[] {
   const setOf = memoized((name: string) => findAddressSet(view, project, name));
   const addressesOf = (subject: string): readonly string[] =>
-    isAddressSet(subject) ? (setOf(subject.slice(1))?.addresses ?? []) : [subject];
+    isAddressSet(subject) ? (setOf(subject.slice(1))?.addresses ?? [subject]) : [subject];
+  const subjectsOf = memoized((name: string) => peerSubjects(view, name));
   return listNetworkAcls(view, project).map(({ id, name, ingress, egress }) => {
     const rules = [...ingress, ...egress];
+    const named = peersNamedBy({ ingress, egress });
+    for (const subject of named) if (!subjectsOf(project).has(subject)) onUnknownPeer?.(name, subject);
+    const peers = named
+      .filter((subject) => subjectsOf(project).has(subject))
+      .map((subject) => ({ subject, network: subjectsOf(project).get(subject) }));
+    const acl = { id, name, ingress, egress, ...(peers.length === 0 ? {} : { peers }) };
     const sets = setsNamedBy(rules).flatMap((set) => setOf(set) ?? []);
-    if (sets.length === 0) return { id, name, ingress, egress };
+    if (sets.length === 0) return acl;
     const subjects = rules.flatMap((rule) => [...listItems(rule.source), ...listItems(rule.destination)]);
     const size = subjects.reduce((sum, subject) => sum + addressesOf(subject).length, 0);
-    if (size > INLINE_SUBJECTS_MAX) return { id, name, ingress, egress, sets };
-    return { id, name, ingress: withAddresses(ingress, addressesOf), egress: withAddresses(egress, addressesOf) };
+    if (size > INLINE_SUBJECTS_MAX) return { ...acl, sets };
+    return { ...acl, ingress: withAddresses(ingress, addressesOf), egress: withAddresses(egress, addressesOf) };
   });
 }
 

@@ -31,8 +31,9 @@ import { networkEvent } from '../network-events.js';
 import { NetworksReconciler } from '../networks.reconciler.js';
 import { checkedAcl } from './acl-checks.js';
 import { InstanceAcls } from './instance-acls.port.js';
-import { AclUsers } from './acl-users.js';
+import { aclsNamedBy, AclUsers } from './acl-users.js';
 import { requireForBridge } from './named-acls.js';
+import { isPeerSubject, peerSubjects } from './peer-subjects.js';
 
 /** Other members have this long to read their logs. */
 const ASK_MS = 20_000;
@@ -104,6 +105,7 @@ export class NetworkAclsService {
       const acl = this.acl(tx, caller, name);
       if (findNetworkAcl(tx, acl.project, newName) !== undefined) throw invalid('An ACL by that name exists already');
       if (this.users(tx).of(acl).length > 0) throw invalid('Cannot rename an ACL that is in use');
+      if (aclsNamedBy(acl).has(name)) throw invalid('Cannot rename an ACL that its own rules name. Remove those rules first');
       requireName(networkAclNameError, newName);
       await renameNetworkAcl(tx, acl.id, newName);
       tx.emit(aclEvent(caller, 'network-acl-renamed', acl.project, newName, { old_name: name }));
@@ -150,7 +152,11 @@ export class NetworkAclsService {
 /** Asked for the names in rules only: lists are many, and their rules long. */
 function knownIn(view: View, project: string): (name: string) => boolean {
   const sets = new Set(listAddressSetNames(view).flatMap((set) => (set.project === project ? [`$${set.name}`] : [])));
-  return memoized((name: string) => (isAddressSet(name) ? sets.has(name) : findNetworkAcl(view, project, name) !== undefined));
+  const peersOf = memoized((name: string) => peerSubjects(view, name));
+  return memoized((name: string) => {
+    if (isPeerSubject(name)) return peersOf(project).has(name);
+    return isAddressSet(name) ? sets.has(name) : findNetworkAcl(view, project, name) !== undefined;
+  });
 }
 
 const aclEvent = (

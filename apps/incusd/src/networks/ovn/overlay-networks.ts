@@ -6,6 +6,7 @@ import { eui64Address, formatIp } from '@incus/drivers/network/ip-address.js';
 import { routerMac } from '@incus/drivers/network/ovn/router-mac.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { requireKnownPeers } from '../acls/peer-subjects.js';
 import { macPatternOf } from '../mac-patterns.js';
 import { requireExternalSubnets } from './external-addresses.js';
 import { requireTargets } from './target-subnets.js';
@@ -23,6 +24,7 @@ export class OverlayNetworks {
   async settle(tx: Tx, id: number): Promise<void> {
     const network = findNetworkById(tx, this.member(), id);
     if (network?.type !== 'ovn') return;
+    requireKnownPeers(tx, network.project, network.config['security.acls'], undefined);
     await updateNetwork(tx, this.member(), id, { description: network.description, config: this.settled(tx, network) });
   }
 
@@ -30,6 +32,8 @@ export class OverlayNetworks {
   settled(view: View, network: NetworkRecord): ConfigMap {
     if (network.type !== 'ovn') return network.config;
     requireTargets(view, network);
+    const stored = findNetworkById(view, this.member(), network.id)?.config;
+    requireKnownPeers(view, network.project, network.config['security.acls'], stored?.['security.acls']);
     const hwaddr = routerMac(this.certificate.fingerprint, network.id, network.config, macPatternOf(view, network.project));
     const config = withUplink(view, this.member(), network, (subnet) => {
       const address = eui64Address(subnet, hwaddr);

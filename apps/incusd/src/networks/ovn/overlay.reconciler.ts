@@ -1,22 +1,27 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/go-text.js';
+import { faultFrom, messageOf } from '@incus/base/fault.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
 import { Log } from '../../log.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
+import { DEVICE_TABLES } from '../device-tables.js';
 import { NetworkAvailability } from '../network-availability.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { NetworkMaker } from '../network-maker.js';
 import { NetworkTurns } from '../network-turns.js';
+import { NetworksHere } from '../networks-here.js';
 import { NetworksReconciler } from '../networks.reconciler.js';
 import { OvnSettings } from './ovn-settings.js';
 
 /** Changes of others come in groups, and what other members do is followed by their change of our database. */
 const SETTLE_MS = 1_000;
-/** After a failure, such as an OVN that is not there. */
-const RETRY_MS = 10_000;
+/** After each failure, such as an OVN that is not there, the pause doubles up to this. */
+const RETRY_MAX_MS = 10_000;
+/** A steady stream of changes puts a comparison off for no longer than this. */
+const DELAY_MAX_MS = 10_000;
 
 /**
  * Keeps OVN's database as ours has it: what others change there is changed back, a lost database is filled again, and networks
@@ -25,6 +30,10 @@ const RETRY_MS = 10_000;
 @Injectable()
 export class OverlayReconciler {
   private timer: NodeJS.Timeout | undefined;
+  /** When the planned comparison runs at the latest. */
+  private dueMs: number | undefined;
+  private retryMs = SETTLE_MS;
+  private unwatch: (() => void) | undefined;
   private isStopped = false;
 
   constructor(
@@ -36,16 +45,22 @@ export class OverlayReconciler {
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
     @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
+    @Inject(NetworksHere) private readonly here: NetworksHere,
     @Log private readonly log: Log,
   ) {}
 
   start(): void {
     this.settings.onForeignChange = () => this.lookIn(SETTLE_MS);
+    // For NICs whose ports nobody writes, such as those of recovered instances or of an offline member's instances.
+    this.unwatch = this.store.watch(({ changes }) => {
+      if (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.here.all.some(isOverlay)) this.lookIn(SETTLE_MS);
+    });
     if (this.store.readNow((view) => listNetworks(view, this.member(), undefined)).some(isOverlay)) this.lookIn(0);
   }
 
   stop(): void {
     this.isStopped = true;
+    this.unwatch?.();
     clearTimeout(this.timer);
     this.driver?.close();
   }
@@ -58,34 +73,37 @@ export class OverlayReconciler {
   private lookIn(delayMs: number): void {
     if (this.isStopped) return;
     clearTimeout(this.timer);
-    this.timer = setTimeout(() => {
-      this.repair().catch((error: unknown) => {
-        this.log.error({ err: error }, 'could not compare networks with OVN; retrying');
-        this.lookIn(RETRY_MS);
-      });
-    }, delayMs);
+    this.dueMs ??= performance.now() + DELAY_MAX_MS;
+    this.timer = setTimeout(() => void this.compare(), Math.max(0, Math.min(delayMs, this.dueMs - performance.now())));
     this.timer.unref();
   }
 
-  private async repair(): Promise<void> {
-    await this.turns.take(async () => {
-      if (this.networks.isAtRest) return;
-      // Also what was changed on other members until now.
-      const networks = (await this.store.read((view) => listNetworks(view, this.member(), undefined))).filter(isOverlay);
-      const surplus = await this.driver?.sweep((id) => networks.some((network) => network.id === id));
-      for (const id of surplus ?? []) this.log.info({ network: id }, 'removed leftovers of a network from OVN');
-      for (const network of networks.filter((one) => isHere(one, this.member()))) await this.repairOne(network);
-    });
+  private async compare(): Promise<void> {
+    this.dueMs = undefined;
+    const failures = await this.turns.take(() => this.repair()).catch((error: unknown) => [error]);
+    for (const error of failures) this.log.error({ err: error }, 'could not compare networks with OVN; retrying');
+    if (failures.length > 0) this.lookIn(this.retryMs);
+    this.retryMs = failures.length > 0 ? Math.min(2 * this.retryMs, RETRY_MAX_MS) : SETTLE_MS;
   }
 
-  private async repairOne(network: NetworkRecord): Promise<void> {
-    try {
-      await this.maker.make(network);
-      this.availability.setAvailable(network.id);
-    } catch (error) {
-      this.availability.setUnavailable(network.id, messageOf(error));
-      throw error;
+  /** @returns Failures of single networks, which do not stop the others. @throws Fault if OVN or the database does not answer */
+  private async repair(): Promise<unknown[]> {
+    const { driver } = this;
+    if (this.networks.isAtRest || driver === undefined) return [];
+    const read = async (): Promise<NetworkRecord[]> =>
+      (await this.store.read((view) => listNetworks(view, this.member(), undefined))).filter(isOverlay);
+    const { removed, failures } = await driver.sweep(async () => (await read()).map(({ id }) => id));
+    for (const id of removed) this.log.info({ network: id }, 'removed leftovers of a network from OVN');
+    for (const network of (await read()).filter((one) => isHere(one, this.member()))) {
+      try {
+        await this.maker.make(network);
+        this.availability.setAvailable(network.id);
+      } catch (error) {
+        this.availability.setUnavailable(network.id, messageOf(error));
+        failures.push(faultFrom(`Network ${quote(network.name)} of project ${quote(network.project)}`, error));
+      }
     }
+    return failures;
   }
 }
 

@@ -1,10 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, faultFrom, invalid, messageOf, notFound } from '@incus/base/fault.js';
-import { listItems, quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/go-text.js';
 import { networkAclNameError, requireName } from '@incus/api/names.js';
 import { sorted } from '@incus/api/etag.js';
 import type { NetworkPeer, NetworkPeerPut, NetworkPeersPost } from '@incus/api/network-peer.js';
-import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
 import {
   deleteNetworkPeer,
   insertNetworkPeer,
@@ -22,6 +21,7 @@ import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
+import { aclsNaming } from '../acls/peer-subjects.js';
 import { transitName, transitOf } from '../integrations/transit-switches.js';
 import { integrationAllowed, loadNetwork } from '../network-access.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
@@ -196,14 +196,8 @@ const usesTransit = (view: View, network: NetworkRecord, name: string): boolean 
   );
 
 /** Access lists whose rules name it. */
-function usersOf(view: View, { project, name }: NetworkRecord, peer: string): string[] {
-  const subject = `@${name}/${peer}`;
-  return listNetworkAcls(view, project)
-    .filter(({ ingress, egress }) =>
-      [...ingress, ...egress].some((rule) => [...listItems(rule.source), ...listItems(rule.destination)].includes(subject)),
-    )
-    .map((acl) => link(project, 'network-acls', acl.name));
-}
+const usersOf = (view: View, network: NetworkRecord, peer: string): string[] =>
+  aclsNaming(view, network, peer).map((acl) => link(network.project, 'network-acls', acl.name));
 
 const eventOf = (caller: Caller, done: string, network: NetworkRecord, peer: string): AnnouncedEvent =>
   networkEvent(caller, { action: `network-peer-${done}`, path: ['networks', network.name, 'peers', peer], project: network.project });

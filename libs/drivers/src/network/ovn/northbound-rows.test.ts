@@ -1,11 +1,10 @@
 import { expect, test } from '@jest/globals';
 import { type OvsdbAtom, ovsdbMap, setMembers, type OvsdbRow, type OvsdbValue } from '../../ovsdb/ovsdb-values.js';
-import { changesOf, guarded, type KnownRows, rowKey, wantedRow, type WantedRow } from './northbound-rows.js';
+import { changesOf, type KnownRows, rowKey, wantedRow, type WantedRow } from './northbound-rows.js';
 import { ruleRows } from './ovn-acl-rows.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';
 import { networkRows } from './ovn-network-rows.js';
 import { singlePortRows } from './ovn-port-rows.js';
-import { PortAddressing } from './port-addresses.js';
 
 /** A database that does what operations say, as far as these tests go. */
 class Rows implements KnownRows {
@@ -15,6 +14,8 @@ class Rows implements KnownRows {
   rows = (table: string): ReadonlyMap<string, OvsdbRow> => this.tables.get(table) ?? new Map();
   row = (table: string, uuid: string | undefined): OvsdbRow | undefined => this.rows(table).get(uuid ?? '');
   find = (table: string, key: string): string | undefined => [...this.rows(table)].find(([, row]) => rowKey(table, row) === key)?.[0];
+  findTransit = (): undefined => undefined;
+  owns = (): boolean => true;
 
   /** @returns The number of rows that were changed. */
   apply(wanted: readonly WantedRow[]): number {
@@ -133,30 +134,19 @@ test('rules of access lists say what OVN understands', () => {
   });
 });
 
-test('a change succeeds only if nobody else changed the network', () => {
-  const rows = new Rows();
-  const guard = { switchName: 'ls', owner: 'me' };
-  const insert = changesOf(rows, [wantedRow('Logical_Switch', 'ls', {})]);
-  expect(guarded(rows, guard, [])).toEqual([]);
-  expect(guarded(rows, guard, insert)).toMatchObject([
-    { op: 'wait', where: [['name', '==', 'ls']], rows: [] },
-    { op: 'insert', row: { external_ids: ovsdbMap({ incus_owner: 'me', incus_revision: '1' }) } },
-  ]);
-  rows.tables.set('Logical_Switch', new Map([['u1', { name: 'ls', external_ids: ovsdbMap({ incus_owner: 'me', incus_revision: '4' }) }]]));
-  expect(guarded(rows, guard, [{ op: 'comment' }])).toMatchObject([
-    { op: 'wait', rows: [{ external_ids: ovsdbMap({ incus_owner: 'me', incus_revision: '4' }) }] },
-    { op: 'comment' },
-    { op: 'update', row: { external_ids: ovsdbMap({ incus_owner: 'me', incus_revision: '5' }) } },
-  ]);
-});
-
-test('interfaces keep their addresses, and others get what is free', () => {
-  const config = { 'ipv4.address': '10.7.0.1/29', 'ipv6.address': 'fd00::1/64' };
-  const addressing = new PortAddressing(config, ['10.7.0.3']);
-  const wanted = { hwaddr: '10:66:6a:00:00:01', ipv4: undefined, ipv6: undefined, isBare: false, current: undefined };
-  expect(addressing.assign({ ...wanted, current: '10.7.0.4' })).toEqual({ ipv4: '10.7.0.4', ipv6: 'fd00::1266:6aff:fe00:1' });
-  expect(addressing.assign({ ...wanted, current: '10.7.0.4' }).ipv4).toBe('10.7.0.2');
-  expect(addressing.assign({ ...wanted, current: '10.9.0.4' }).ipv4).toBe('10.7.0.5');
-  // The last one is kept for checks of load balancers.
-  expect(() => addressing.assign(wanted)).toThrow('no free IPv4 address');
+test('an unknown subject allows nobody and blocks everybody, and a peer without a link matches nobody', () => {
+  const matchOf = (action: string, source: string): unknown => {
+    const peers = [
+      { subject: '@n/up', network: 9 },
+      { subject: '@n/pending', network: undefined },
+    ];
+    const acls = [{ id: 3, name: 'web', ingress: [{ action, source, state: 'enabled' }], egress: [], peers }];
+    return networkRows({ ...network([b]), acls }).find(({ key }) => key === 'net7/acl/3/ingress/0')?.columns['match'];
+  };
+  const toGroup = '(outport == @incus_net7_acl3)';
+  expect(matchOf('allow', '@n/typo')).toBeUndefined();
+  expect(matchOf('allow', '@n/typo,10.1.0.1')).toBe(`${toGroup} && (ip4.src == 10.1.0.1)`);
+  expect(matchOf('drop', '@n/typo,10.1.0.1')).toBe(toGroup);
+  expect(matchOf('drop', '@n/pending')).toBeUndefined();
+  expect(matchOf('allow', '@n/up')).toBe(`${toGroup} && (ip4.src == $incus_net9_routes_ip4 || ip6.src == $incus_net9_routes_ip6)`);
 });

@@ -1,5 +1,5 @@
 import type { OvsdbOperation } from '../../ovsdb/ovsdb-connection.js';
-import { mapEntries, ovsdbSet, referredRows, isSameValue, setStrings, type OvsdbRow, type OvsdbValue } from '../../ovsdb/ovsdb-values.js';
+import { ovsdbSet, referredRows, isSameValue, setStrings, type OvsdbRow, type OvsdbValue } from '../../ovsdb/ovsdb-values.js';
 
 /** A row by its table and its key. */
 export interface RowName {
@@ -17,12 +17,14 @@ export interface WantedRow {
    * or the two members would undo each other's change without end.
    */
   readonly tolerated?: Readonly<Record<string, OvsdbValue>>;
-  /** Rows that a column refers to: these and no others. */
+  /** Rows that a column refers to: these and no others of ours. */
   readonly refs?: Readonly<Record<string, readonly RowName[]>>;
   /** Rows that a column refers to among others. */
   readonly joins?: Readonly<Record<string, readonly RowName[]>>;
   /** Nothing is done where the row does not exist. */
   readonly isPart?: boolean;
+  /** It is a transit switch, which networks share. */
+  readonly isTransit?: boolean;
   /** Routes that OVN has learned from other deployments stay. */
   readonly keepsLearned?: boolean;
   /** Texts that a column has among others. */
@@ -31,13 +33,15 @@ export interface WantedRow {
 
 /** The copy of the database that changes are computed from. */
 export interface KnownRows {
-  rows(table: string): ReadonlyMap<string, OvsdbRow>;
   row(table: string, uuid: string | undefined): OvsdbRow | undefined;
+  /** Finds own rows only. */
   find(table: string, key: string): string | undefined;
+  findTransit(name: string): string | undefined;
+  owns(table: string, uuid: string): boolean;
 }
 
 /** Tables whose rows have a name of their own, which no two share. */
-const NAMED = new Set([
+export const NAMED: ReadonlySet<string> = new Set([
   'Address_Set',
   'HA_Chassis_Group',
   'Load_Balancer',
@@ -63,17 +67,38 @@ export const ROOT_TABLES = [
 
 export type RootTable = (typeof ROOT_TABLES)[number];
 
+/** By table and column, the tables of the rows that a list refers to. The operator may add rows to each of these lists. */
+const LISTS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  HA_Chassis_Group: { ha_chassis: 'HA_Chassis' },
+  Load_Balancer: { health_check: 'Load_Balancer_Health_Check' },
+  Logical_Router: {
+    ...{ ports: 'Logical_Router_Port', static_routes: 'Logical_Router_Static_Route', policies: 'Logical_Router_Policy' },
+    ...{ nat: 'NAT', load_balancer: 'Load_Balancer' },
+  },
+  Logical_Switch: { ports: 'Logical_Switch_Port', acls: 'ACL', qos_rules: 'QoS', dns_records: 'DNS', load_balancer: 'Load_Balancer' },
+  Port_Group: { ports: 'Logical_Switch_Port', acls: 'ACL' },
+};
+
+/** The lists whose rows OVSDB deletes together with a row of this table. A port group does not hold its ports. */
+export const childTables = (table: string): (readonly [column: string, table: string])[] =>
+  Object.entries(LISTS[table] ?? {}).filter(
+    ([column, child]) => !ROOT_TABLES.includes(child as RootTable) && !(table === 'Port_Group' && column === 'ports'),
+  );
+
 /** In `external_ids` of rows without a name. */
 const KEY = 'incus_row';
 
 export function rowKey(table: string, row: OvsdbRow): string | undefined {
   if (NAMED.has(table)) return String(row['name']);
   if (table === 'Static_MAC_Binding') return bindingKey(row);
-  const ids = row['external_ids'];
+  return externalId(row, KEY);
+}
+
+/** Called for every row of large networks, so it builds no map. */
+export function externalId(row: OvsdbRow | undefined, key: string): string | undefined {
+  const ids = row?.['external_ids'];
   if (!Array.isArray(ids)) return undefined;
-  // Asked for every row of large networks: no map is made of it.
-  const pair = (ids[1] as readonly (readonly [string, string])[]).find(([name]) => name === KEY);
-  return pair?.[1];
+  return (ids[1] as readonly (readonly [string, string])[]).find(([name]) => name === key)?.[1];
 }
 
 const bindingKey = (row: OvsdbRow): string => `${String(row['logical_port'])}/${String(row['ip'])}`;
@@ -98,7 +123,7 @@ export function wantedRow(
 }
 
 /** OVN adds routes to other deployments by itself, and removes them. */
-const isLearned = (row: OvsdbRow | undefined): boolean => mapEntries(row?.['external_ids'])['ic-learned-route'] !== undefined;
+export const isLearned = (row: OvsdbRow | undefined): boolean => externalId(row, 'ic-learned-route') !== undefined;
 
 /** The operations that make the rows be as they are wanted. Empty: they are. */
 export function changesOf(known: KnownRows, wanted: readonly WantedRow[]): OvsdbOperation[] {
@@ -115,10 +140,14 @@ export function changesOf(known: KnownRows, wanted: readonly WantedRow[]): Ovsdb
   const references = (names: readonly RowName[]): Reference[] => names.map(refer).filter((reference) => reference !== undefined);
   const operations: OvsdbOperation[] = [];
   for (const row of wanted) {
-    const uuid = known.find(row.table, row.key);
+    const uuid = row.isTransit === true ? known.findTransit(row.key) : known.find(row.table, row.key);
     if (uuid !== undefined) {
       const present = known.row(row.table, uuid) ?? {};
-      const isKept = (id: string): boolean => row.keepsLearned === true && isLearned(known.row('Logical_Router_Static_Route', id));
+      const isKept = (column: string, id: string): boolean => {
+        const table = LISTS[row.table]?.[column];
+        if (table === undefined) return false;
+        return isLearned(known.row(table, id)) ? row.keepsLearned === true : !known.owns(table, id);
+      };
       operations.push(...updatesOf(row, { uuid, present, references, isKept }), ...textsMissing(row, uuid, present));
       continue;
     }
@@ -144,10 +173,10 @@ function updatesOf(
     readonly present: OvsdbRow;
     readonly references: (names: readonly RowName[]) => readonly Reference[];
     /** Whether a row that is not wanted stays. */
-    readonly isKept: (id: string) => boolean;
+    readonly isKept: (column: string, id: string) => boolean;
   },
 ): OvsdbOperation[] {
-  const where = [['_uuid', '==', ['uuid', uuid]]];
+  const where = whereRow(uuid);
   const isTolerated = (column: string): boolean => tolerated?.[column] !== undefined && isSameValue(present[column], tolerated[column]);
   const changed = Object.entries(columns).filter(([column, value]) => !isSameValue(present[column], value) && !isTolerated(column));
   const mutations: unknown[] = [];
@@ -157,7 +186,7 @@ function updatesOf(
     const there = isAll ? new Set(members) : undefined;
     const isThere = (id: string): boolean => there?.delete(id) ?? members.includes(id);
     const added = references(names).filter(([kind, id]) => kind === 'named-uuid' || !isThere(id));
-    const surplus = [...(there ?? [])].filter((id) => !isKept(id));
+    const surplus = [...(there ?? [])].filter((id) => !isKept(column, id));
     if (surplus.length > 0) mutations.push([column, 'delete', ovsdbSet(surplus.map((id) => ['uuid', id]))]);
     if (added.length > 0) mutations.push([column, 'insert', ovsdbSet(added)]);
   };
@@ -176,55 +205,10 @@ function textsMissing({ table, texts }: WantedRow, uuid: string, present: OvsdbR
     const missing = wanted.filter((text) => !there.has(text));
     return missing.length === 0 ? [] : [[column, 'insert', ovsdbSet(missing)]];
   });
-  return mutations.length === 0 ? [] : [{ op: 'mutate', table, where: [['_uuid', '==', ['uuid', uuid]]], mutations }];
+  return mutations.length === 0 ? [] : [{ op: 'mutate', table, where: whereRow(uuid), mutations }];
 }
+
+export const whereRow = (uuid: string) => [['_uuid', '==', ['uuid', uuid]]] as const;
 
 /** Deletes a row of one of the {@link ROOT_TABLES}. */
-export const deletion = (table: string, uuid: string): OvsdbOperation => ({
-  op: 'delete',
-  table,
-  where: [['_uuid', '==', ['uuid', uuid]]],
-});
-
-const REVISION = 'incus_revision';
-
-/**
- * Lets a transaction succeed only if nobody changed the network since it was computed: each change of a network counts up a
- * number on its switch.
- * @param owner Whose network it is, for the search for leftovers.
- */
-export function guarded(
-  known: KnownRows,
-  { switchName, owner }: { readonly switchName: string; readonly owner: string },
-  operations: readonly OvsdbOperation[],
-): OvsdbOperation[] {
-  if (operations.length === 0) return [];
-  const table = 'Logical_Switch';
-  const uuid = known.find(table, switchName);
-  const present = known.row(table, uuid);
-  const next = (text: string | undefined): OvsdbValue => [
-    'map',
-    Object.entries({ incus_owner: owner, [REVISION]: String(Number(text ?? 0) + 1) }),
-  ];
-  if (uuid === undefined || present === undefined) {
-    const isAbsent = { op: 'wait', timeout: 0, table, where: [['name', '==', switchName]], columns: ['name'], until: '==', rows: [] };
-    return [
-      isAbsent,
-      ...operations.map((operation) => {
-        const row = operation['row'] as OvsdbRow | undefined;
-        if (operation.op !== 'insert' || operation['table'] !== table || row?.['name'] !== switchName) return operation;
-        return { ...operation, row: { ...row, external_ids: next(undefined) } };
-      }),
-    ];
-  }
-  const ids = present['external_ids'] ?? ['map', []];
-  const where = [['_uuid', '==', ['uuid', uuid]]];
-  return [
-    { op: 'wait', timeout: 0, table, where, columns: ['external_ids'], until: '==', rows: [{ external_ids: ids }] },
-    ...operations,
-    { op: 'update', table, where, row: { external_ids: next(mapEntries(ids)[REVISION]) } },
-  ];
-}
-
-/** Whose network a switch is. */
-export const ownerOf = (row: OvsdbRow): string | undefined => mapEntries(row['external_ids'])['incus_owner'];
+export const deletion = (table: string, uuid: string): OvsdbOperation => ({ op: 'delete', table, where: whereRow(uuid) });

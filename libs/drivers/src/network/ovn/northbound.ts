@@ -1,9 +1,12 @@
+import { Fault } from '@incus/base/fault.js';
+import { isSameLineage } from '@incus/base/lineage.js';
 import type { OvsdbOperation, OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
 import { OvsdbReplica } from '../../ovsdb/ovsdb-replica.js';
-import { mapEntries, ovsdbSet, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
-import { formatCidr, networkOf, parseCidr } from '../ip-address.js';
-import { changesOf, deletion, guarded, ownerOf, ROOT_TABLES, type RootTable, rowKey, type WantedRow } from './northbound-rows.js';
-import { networkOfRow, ovnNames } from './ovn-names.js';
+import { mapEntries } from '../../ovsdb/ovsdb-values.js';
+import { surplusOfAcls, surplusOfNetwork, surplusOfPort } from './northbound-removals.js';
+import { changesOf, NAMED, type WantedRow } from './northbound-rows.js';
+import { networkOfRow } from './ovn-names.js';
+import { indexKey, ownerOf, OwnRows } from './own-rows.js';
 
 /** The columns that are followed. OVN itself writes only `tag`, so nearly every notice is about a client's change. */
 const COLUMNS: Readonly<Record<string, readonly string[]>> = {
@@ -39,6 +42,24 @@ const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   Static_MAC_Binding: ['logical_port', 'ip', 'mac', 'override_dynamic_mac'],
 };
 
+/** The owner of a named row is in its `external_ids`. */
+const TABLES = Object.fromEntries(
+  Object.entries(COLUMNS).map(([table, columns]) => [table, NAMED.has(table) ? [...new Set([...columns, 'external_ids'])] : columns]),
+);
+
+/** How long a change is planned again while other members keep changing the same network. */
+const CONTENDED_MS = 60_000;
+
+/** A change that makes OVN follow the cluster's database. */
+export interface Plan {
+  /** Brings this member up to date with the database. Runs before each attempt. */
+  readonly prepare: () => Promise<void>;
+  /** The wanted rows, from one revision of the database. Undefined: it has to be prepared again. */
+  readonly rows: (own: OwnRows) => readonly WantedRow[] | undefined;
+}
+
+type Operations = (own: OwnRows, rows: readonly WantedRow[]) => readonly OvsdbOperation[];
+
 export interface NorthboundOptions {
   readonly remote: () => OvsdbRemote;
   /** Whose networks these are: a database can serve several clusters. */
@@ -50,6 +71,8 @@ export interface NorthboundOptions {
 /** The networks of this cluster in OVN's northbound database. Each change is one transaction. */
 export class Northbound {
   private readonly replica: OvsdbReplica;
+  /** By network, the end of this member's queue of changes. Concurrent ones would only make each other's plans fail. */
+  private readonly queues = new Map<number, Promise<unknown>>();
   private changing = 0;
   /** Networks that were compared since this daemon started. See {@link WantedRow.tolerated}. */
   private readonly compared = new Set<number>();
@@ -59,10 +82,10 @@ export class Northbound {
   constructor(private readonly options: NorthboundOptions) {
     this.replica = new OvsdbReplica({
       database: 'OVN_Northbound',
-      tables: COLUMNS,
+      tables: TABLES,
       optionalTables: { Static_MAC_Binding: 'The uplink keys ipv4.gateway.hwaddr and ipv6.gateway.hwaddr need OVN 22.06 or later' },
       remote: options.remote,
-      keyOf: rowKey,
+      keyOf: indexKey,
       onChange: () => {
         if (this.changing === 0) options.onForeignChange?.();
         else this.unexplained += 1;
@@ -70,9 +93,9 @@ export class Northbound {
     });
   }
 
-  /** The copy that changes are computed from. Current after {@link use}. */
-  get rows(): OvsdbReplica {
-    return this.replica;
+  /** Current after {@link use}, and valid until the next `await`. */
+  rowsOf(network: number): OwnRows {
+    return new OwnRows(this.replica, network, this.options.owner());
   }
 
   /** @throws Fault `unavailable` */
@@ -80,64 +103,43 @@ export class Northbound {
     return this.alone(() => this.replica.use());
   }
 
-  /**
-   * Makes a network be as it is wanted, and no more than that.
-   * @param plan Its rows, computed again when somebody else was faster. @returns Whether something was different.
-   */
-  async changeNetwork(network: number, plan: () => readonly WantedRow[]): Promise<boolean> {
-    const isChanged = await this.change(network, () => {
-      const rows = this.compared.has(network) ? plan() : plan().map((row) => ({ ...row, tolerated: {} }));
-      const wanted = new Map(ROOT_TABLES.map((table) => [table, new Set<string>()]));
-      for (const { table, key } of rows) wanted.get(table as RootTable)?.add(key);
-      const ports = new Set(rows.filter(({ table }) => table === 'Logical_Switch_Port').map(({ key }) => key));
-      return [
-        ...changesOf(this.replica, rows),
-        ...this.deletions(network, (table, key) => wanted.get(table)?.has(key) !== true),
-        ...this.leavings(network, (port) => !ports.has(port)),
-      ];
+  /** Makes a network be as it is wanted, and removes its other rows. */
+  async changeNetwork(network: number, plan: Plan): Promise<void> {
+    await this.change(network, plan, (own, planned) => {
+      const rows = this.compared.has(network) ? planned : planned.map((row) => ({ ...row, tolerated: {} }));
+      return own.transaction([...changesOf(own, rows), ...surplusOfNetwork(own, rows)], { isWhole: true });
     });
     this.compared.add(network);
-    return isChanged;
   }
 
-  /** As {@link changeNetwork}, for some of its rows. */
-  changeRows(network: number, plan: () => readonly WantedRow[]): Promise<boolean> {
-    return this.change(network, () => changesOf(this.replica, plan()));
+  /** As {@link changeNetwork}, for some of its rows that do not depend on the cluster's database. */
+  changeRows(network: number, rows: Plan['rows']): Promise<void> {
+    return this.changePart(network, { prepare: () => Promise.resolve(), rows }, () => []);
   }
 
-  /** As {@link changeNetwork}, for access lists alone. @param plan Their rules and groups. The groups of all others go. */
-  changeAccessLists(network: number, plan: () => readonly WantedRow[]): Promise<boolean> {
-    const isListGroup = new RegExp(`^${ovnNames(network).aclGroup('[0-9]+')}$`);
-    return this.change(network, () => {
-      const rows = plan();
-      const wanted = new Set(rows.filter(({ table }) => table === 'Port_Group').map(({ key }) => key));
-      const surplus = [...this.replica.rows('Port_Group')].filter(
-        ([, { name }]) => isListGroup.test(String(name)) && !wanted.has(String(name)),
-      );
-      return [...changesOf(this.replica, rows), ...surplus.map(([uuid]) => deletion('Port_Group', uuid))];
-    });
+  /** As {@link changeNetwork}, for ACLs alone. @param plan Their rules and port groups. The groups of all other ACLs go. */
+  changeAccessLists(network: number, plan: Plan): Promise<void> {
+    return this.changePart(network, plan, surplusOfAcls);
   }
 
-  /** As {@link changeNetwork}, for one port. @param plan Its rows, and additions to those of the network. */
-  changePort(network: number, port: string, plan: () => readonly WantedRow[]): Promise<boolean> {
-    return this.change(network, () => {
-      const rows = plan();
-      return [...changesOf(this.replica, rows), ...this.leftovers(network, port, rows)];
-    });
+  /** As {@link changeNetwork}, for one port. @param plan Its rows, and additions to those of the network. No rows: the port goes. */
+  changePort(network: number, port: string, plan: Plan): Promise<void> {
+    return this.changePart(network, plan, (own, rows) => surplusOfPort(own, port, rows));
   }
 
-  /** The port and all that names it. */
-  removePort(network: number, port: string): Promise<boolean> {
-    return this.change(network, () => {
-      const uuid = this.replica.find('Logical_Switch_Port', port);
-      const ports = uuid === undefined ? [] : [uuid];
-      return [...this.without('Logical_Switch', ovnNames(network).insideSwitch, { ports }), ...this.leftovers(network, port, [])];
-    });
+  /** The port and all that names it. @param isGone Whether the cluster's database no longer has its NIC. */
+  removePort(
+    network: number,
+    port: string,
+    { prepare, isGone }: Pick<Plan, 'prepare'> & { readonly isGone: () => boolean },
+  ): Promise<void> {
+    return this.changePart(network, { prepare, rows: () => [] }, (own) => (isGone() ? surplusOfPort(own, port, []) : []));
   }
 
   /** Nothing to do, and no error, where there is nothing of it. */
-  remove(network: number): Promise<boolean> {
-    return this.transact(() => [...this.deletions(network, () => true), ...this.leavings(network, () => true)]);
+  async remove(network: number): Promise<void> {
+    await this.change(network, { prepare: () => Promise.resolve(), rows: () => [] }, (own) => own.transaction(surplusOfNetwork(own, [])));
+    this.compared.delete(network);
   }
 
   /** What OVN calls this deployment among others. */
@@ -145,13 +147,18 @@ export class Northbound {
     return String([...this.replica.rows('NB_Global').values()][0]?.['name'] ?? '');
   }
 
-  /** Networks of this cluster that are in the database. */
+  /** Networks of this cluster that are in the database, also those whose switch somebody has deleted. */
   networks(): number[] {
     const owner = this.options.owner();
-    return [...this.replica.rows('Logical_Switch').values()].flatMap((row) => {
-      const id = networkOfRow(String(row['name']));
-      return id !== undefined && ownerOf(row) === owner ? [id] : [];
-    });
+    const rows = ['Logical_Switch', 'Logical_Router', 'Port_Group'].flatMap((table) => [...this.replica.rows(table).values()]);
+    const own = rows.filter((row) => isSameLineage(ownerOf(row) ?? '', owner));
+    return [...new Set(own.flatMap((row) => networkOfRow(String(row['name'])) ?? []))].filter((id) => !this.rowsOf(id).isForeign);
+  }
+
+  /** Names of the uplinks that any switch leads to, ours or not. */
+  uplinks(): Set<string> {
+    const ports = [...this.replica.rows('Logical_Switch_Port').values()].filter((row) => row['type'] === 'localnet');
+    return new Set(ports.flatMap((row) => mapEntries(row['options'])['network_name'] ?? []));
   }
 
   close(): void {
@@ -159,113 +166,48 @@ export class Northbound {
     this.replica.close();
   }
 
-  private change(network: number, plan: () => readonly OvsdbOperation[]): Promise<boolean> {
-    const guard = { switchName: ovnNames(network).insideSwitch, owner: this.options.owner() };
-    return this.transact(() => guarded(this.replica, guard, plan()));
-  }
-
-  private transact(plan: () => readonly OvsdbOperation[]): Promise<boolean> {
-    return this.alone(async () => {
-      const isChanged = await this.replica.transact(plan);
-      if (isChanged) this.unexplained -= 1;
-      return isChanged;
-    });
-  }
-
-  /** Rows and memberships that a port has beyond those wanted. */
-  private leftovers(network: number, port: string, wanted: readonly WantedRow[]): OvsdbOperation[] {
-    const names = ovnNames(network);
-    const keysOf = (table: string): ReadonlySet<string> => new Set(wanted.filter((row) => row.table === table).map(({ key }) => key));
-    const surplus = (table: string, kind: string): string[] => {
-      const [keys, prefix] = [keysOf(table), `${names.row(kind, port)}/`];
-      return [...this.replica.rows(table)].flatMap(([uuid, row]) => {
-        const key = rowKey(table, row) ?? '';
-        return key.startsWith(prefix) && !keys.has(key) ? [uuid] : [];
-      });
-    };
-    const name = this.replica.find('DNS', names.row('dns', port));
-    const routes = surplus('Logical_Router_Static_Route', 'route');
-    const wantedGroups = keysOf('Port_Group');
-    const uuid = this.replica.find('Logical_Switch_Port', port);
-    const groups = [...this.replica.rows('Port_Group').values()].map((row) => String(row['name']));
-    return [
-      ...(name === undefined || keysOf('DNS').size > 0 ? [] : [deletion('DNS', name)]),
-      ...this.without('Logical_Router', names.router, {
-        static_routes: routes,
-        nat: [...surplus('NAT', 'proxied'), ...surplus('NAT', 'snat')],
-      }),
-      ...this.without('Logical_Switch', names.insideSwitch, { qos_rules: surplus('QoS', 'limit') }),
-      ...this.withoutSources(network, routes),
-      ...groups
-        .filter((group) => uuid !== undefined && networkOfRow(group) === network && !wantedGroups.has(group))
-        .flatMap((group) => this.without('Port_Group', group, { ports: [uuid ?? ''] })),
-    ];
-  }
-
-  /** The router no longer accepts packets from the subnets of routes that go, unless the network has them otherwise. */
-  private withoutSources(network: number, routes: readonly string[]): OvsdbOperation[] {
-    if (routes.length === 0) return [];
-    const names = ovnNames(network);
-    const inward = [...this.replica.rows('Logical_Router_Static_Route')].filter(
-      ([, row]) => setStrings(row['output_port'])[0] === names.routerInsidePort,
-    );
-    const prefixes = (isGone: boolean): string[] =>
-      inward.filter(([uuid]) => routes.includes(uuid) === isGone).map(([, row]) => String(row['ip_prefix']));
-    const router = this.replica.row('Logical_Router_Port', this.replica.find('Logical_Router_Port', names.routerInsidePort));
-    const subnets = setStrings(router?.['networks']).flatMap((text) => parseCidr(text) ?? []);
-    const kept = new Set([...prefixes(false), ...subnets.map(networkOf).map(formatCidr)]);
-    const mutations = [['addresses', 'delete', ovsdbSet(prefixes(true).filter((prefix) => !kept.has(prefix)))]];
-    return ([4, 6] as const).map((family) => ({
-      op: 'mutate',
-      table: 'Address_Set',
-      where: [['name', '==', names.addresses(family)]],
-      mutations,
-    }));
-  }
-
-  private deletions(network: number, isSurplus: (table: RootTable, key: string) => boolean): OvsdbOperation[] {
-    return ROOT_TABLES.flatMap((table) =>
-      [...this.replica.rows(table)].flatMap(([uuid, row]) => {
-        const key = rowKey(table, row) ?? '';
-        if (!isSurplus(table, key) || networkOfRow(key) !== network) return [];
-        return [...(table === 'HA_Chassis_Group' ? this.unreferred(uuid) : []), deletion(table, uuid)];
-      }),
+  /** Does nothing while the network has no switch: only {@link changeNetwork} creates it. */
+  private changePart(network: number, plan: Plan, surplusOf: Operations): Promise<void> {
+    return this.change(network, plan, (own, rows) =>
+      own.anchor === undefined ? [] : own.transaction([...changesOf(own, rows), ...surplusOf(own, rows)]),
     );
   }
 
-  /** Ports on transit switches, which belong to no network. */
-  private leavings(network: number, isSurplus: (port: string) => boolean): OvsdbOperation[] {
-    const prefix = ovnNames(network).transitPort('');
-    return [...this.replica.rows('Logical_Switch').values()].flatMap((row) => {
-      const name = String(row['name']);
-      if (networkOfRow(name) !== undefined) return [];
-      const ports = referredRows(row['ports']).filter((uuid) => {
-        const port = this.replica.row('Logical_Switch_Port', uuid) ?? {};
-        return mapEntries(port['options'])['router-port']?.startsWith(prefix) === true && isSurplus(String(port['name']));
+  private async change(network: number, plan: Plan, operationsOf: Operations): Promise<void> {
+    // Outside the queue, so that callers share one failed attempt to connect.
+    await this.use();
+    const work = (): Promise<void> => this.untilCurrent(network, plan, operationsOf);
+    const turn = (this.queues.get(network) ?? Promise.resolve()).then(work, work);
+    this.queues.set(network, turn);
+    try {
+      await turn;
+    } finally {
+      if (this.queues.get(network) === turn) this.queues.delete(network);
+    }
+  }
+
+  /**
+   * Members write to OVN only what they have committed to the cluster's database. So the order is: note the revision of the network in
+   * OVN, catch up with the database, plan, and write only if that revision still holds. A plan can then never undo a newer one.
+   */
+  private async untilCurrent(network: number, plan: Plan, operationsOf: Operations): Promise<void> {
+    for (const end = performance.now() + CONTENDED_MS; performance.now() < end; ) {
+      await this.use();
+      const { revision } = this.rowsOf(network);
+      await plan.prepare();
+      let operations: readonly OvsdbOperation[] | undefined;
+      await this.alone(async () => {
+        await this.replica.transact(() => {
+          const own = this.rowsOf(network);
+          const rows = own.revision === revision ? plan.rows(own) : undefined;
+          operations = rows && operationsOf(own, rows);
+          return operations ?? [];
+        });
+        if (operations !== undefined && operations.length > 0) this.unexplained -= 1;
       });
-      return ports.length === 0 ? [] : this.without('Logical_Switch', name, { ports });
-    });
-  }
-
-  /** Also ports that go with their router hold on to their group. */
-  private unreferred(group: string): OvsdbOperation[] {
-    return [...this.replica.rows('Logical_Router_Port')]
-      .filter(([, row]) => referredRows(row['ha_chassis_group']).includes(group))
-      .map(([uuid]) => ({
-        ...{ op: 'update', table: 'Logical_Router_Port', where: [['_uuid', '==', ['uuid', uuid]]] },
-        row: { ha_chassis_group: ['set', []] },
-      }));
-  }
-
-  private without(table: string, key: string, members: Readonly<Record<string, readonly string[]>>): OvsdbOperation[] {
-    const uuid = this.replica.find(table, key);
-    const row = this.replica.row(table, uuid) ?? {};
-    const mutations = Object.entries(members).flatMap(([column, uuids]) => {
-      const there = new Set(referredRows(row[column]));
-      const gone = uuids.filter((member) => there.has(member)).map((member) => ['uuid', member]);
-      return gone.length === 0 ? [] : [[column, 'delete', ['set', gone]]];
-    });
-    return mutations.length === 0 ? [] : [{ op: 'mutate', table, where: [['_uuid', '==', ['uuid', uuid]]], mutations }];
+      if (operations !== undefined) return;
+    }
+    throw new Fault('unavailable', 'The network is being modified concurrently in OVN; try again');
   }
 
   private async alone<T>(work: () => Promise<T>): Promise<T> {

@@ -1,6 +1,5 @@
-import { isTrue, listItems, quote } from '@incus/api/go-text.js';
+import { isTrue, listItems } from '@incus/api/go-text.js';
 import type { NetworkAclRule } from '@incus/api/network-acl.js';
-import { invalid } from '@incus/base/fault.js';
 import { type AclDirection, subjectFamily } from '../acl-rules.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnAcl, OvnNetwork, OvnPort } from './ovn-network.js';
@@ -153,15 +152,17 @@ const logging = (name: string | undefined) => ({ log: name !== undefined, name: 
 function listRows(network: OvnNetwork, names: OvnNames, acl: OvnAcl): WantedRow[] {
   const group = names.aclGroup(acl.id);
   const sets = new Map(acl.sets?.map(({ id, name }) => [`$${name}`, id]));
+  const peers = new Map(acl.peers?.map(({ subject, network: id }) => [subject, id]));
   return DIRECTIONS.flatMap((direction) =>
     acl[direction].flatMap((rule, index) => {
-      if (rule.state === 'disabled') return [];
+      const match = rule.state === 'disabled' ? undefined : ruleMatch(network, names, { group, direction, rule, sets, peers });
+      if (match === undefined) return [];
       return [
         wantedRow('ACL', names.row('acl', acl.id, direction, index), {
           ...RULE,
           action: VERDICTS[rule.action] ?? 'reject',
           priority: PRIORITIES[rule.action] ?? 400,
-          match: ruleMatch(network, names, { group, direction, rule, sets }),
+          match,
           ...logging(rule.state === 'logged' ? `${group}-${direction}-${index}` : undefined),
         }),
       ];
@@ -175,13 +176,24 @@ interface PlacedRule {
   readonly rule: NetworkAclRule;
   /** IDs of address sets, by the subject that names them. */
   readonly sets: ReadonlyMap<string, number>;
+  /** IDs of the networks behind peers, by the subject that names them. */
+  readonly peers: ReadonlyMap<string, number | undefined>;
 }
 
-function ruleMatch(network: OvnNetwork, names: OvnNames, { group, direction, rule, sets }: PlacedRule): string {
-  const subjects = (side: 'src' | 'dst', list: string | undefined): string[] => {
+/** Undefined: no packet can match the rule. */
+function ruleMatch(network: OvnNetwork, names: OvnNames, placed: PlacedRule): string | undefined {
+  const { group, direction, rule } = placed;
+  const subjects = (side: 'src' | 'dst', list: string | undefined): string[] | undefined => {
     const items = listItems(list);
-    return items.length === 0 ? [] : [items.map((item) => subjectMatch(network, names, side, item, sets)).join(' || ')];
+    const matches = items.map((item) => subjectMatch(network, names, side, item, placed));
+    // Earlier versions stored rules with unknown subjects. Such a subject fails closed: it allows nobody and blocks everybody.
+    const blocksAll = matches.includes(undefined) && !rule.action.startsWith('allow');
+    if (items.length === 0 || blocksAll) return [];
+    const known = matches.filter((match) => match !== undefined && match !== NOBODY);
+    return known.length === 0 ? undefined : [known.join(' || ')];
   };
+  const [sources, destinations] = [subjects('src', rule.source), subjects('dst', rule.destination)];
+  if (sources === undefined || destinations === undefined) return undefined;
   const { protocol = '' } = rule;
   const ports = (side: 'src' | 'dst', list: string | undefined): string[] => {
     const items = listItems(list);
@@ -190,8 +202,8 @@ function ruleMatch(network: OvnNetwork, names: OvnNames, { group, direction, rul
   const field = (name: string, value = ''): string[] => (value === '' ? [] : [`${protocol}.${name} == ${canonicalValue(value)}`]);
   const parts = [
     `${portField(direction)} == @${group}`,
-    ...subjects('src', rule.source),
-    ...subjects('dst', rule.destination),
+    ...sources,
+    ...destinations,
     ...(protocol === '' ? [] : [protocol]),
     ...(protocol === 'tcp' || protocol === 'udp' ? [...ports('src', rule.source_port), ...ports('dst', rule.destination_port)] : []),
     ...(protocol.startsWith('icmp') ? [...field('type', rule.icmp_type), ...field('code', rule.icmp_code)] : []),
@@ -204,8 +216,16 @@ function rangeMatch(field: string, item: string): string {
   return last === undefined ? `${field} == ${first}` : `(${field} >= ${first} && ${field} <= ${last})`;
 }
 
-/** An address, a network, a range, a set of addresses, or those who have another list, are inside or outside. */
-function subjectMatch(network: OvnNetwork, names: OvnNames, side: 'src' | 'dst', subject: string, sets: PlacedRule['sets']): string {
+const NOBODY = '';
+
+/** For an address, a subnet, a range, an address set, a peer, the NICs with an ACL, inside or outside. Undefined: the subject is unknown. */
+function subjectMatch(
+  network: OvnNetwork,
+  names: OvnNames,
+  side: 'src' | 'dst',
+  subject: string,
+  { sets, peers }: PlacedRule,
+): string | undefined {
   const family = subjectFamily(subject);
   if (family !== undefined) {
     // OVN ignores a rule whose network has host bits.
@@ -218,14 +238,10 @@ function subjectMatch(network: OvnNetwork, names: OvnNames, side: 'src' | 'dst',
   const inSet = (set: (version: 4 | 6) => string): string => `ip4.${side} == $${set(4)} || ip6.${side} == $${set(6)}`;
   const set = sets.get(subject);
   if (set !== undefined) return inSet((version) => names.addressSet(set, version));
-  if (subject.startsWith('@')) {
-    const peer = network.peers.find(({ name }) => name === subject.slice(1));
-    if (peer === undefined) throw invalid(`Cannot find network ID for peer ${quote(subject)}`);
-    return inSet((version) => ovnNames(peer.network).addresses(version));
-  }
+  const peer = peers.get(subject);
+  if (peers.has(subject)) return peer === undefined ? NOBODY : inSet((version) => ovnNames(peer).addresses(version));
   const acl = aclsByName(network.acls).get(subject);
-  if (acl === undefined) throw invalid(`Cannot find security ACL ID for ${quote(subject)}`);
-  return `${port} == @${names.aclGroup(acl.id)}`;
+  return acl && `${port} == @${names.aclGroup(acl.id)}`;
 }
 
 /** What instances need of their network whatever access lists say, and the answers that rejections cause. */

@@ -34,11 +34,26 @@ export const ovnNames = (id: number) => {
 
 export type OvnNames = ReturnType<typeof ovnNames>;
 
-/** The network that a row belongs to. @param key See `rowKey`. */
-export function networkOfRow(key: string): number | undefined {
-  const id = /^(?:incus[-_])?net(\d+)(?!\d)/.exec(key)?.[1];
+/** The network that a row is named after. The name alone does not make the row ours: see `OwnRows`. */
+export function networkOfRow(name: string): number | undefined {
+  const id = /^incus[-_]net([1-9]\d*)(?:[-_]|$)/.exec(name)?.[1];
   return id === undefined ? undefined : Number(id);
 }
+
+/** By table, the names above. */
+const GENERATED: Readonly<Record<string, RegExp>> = {
+  Address_Set: /^incus_net\d+_(routes|set\d+)_ip[46]$/,
+  HA_Chassis_Group: /^incus-net\d+(-ts-.+)?$/,
+  Load_Balancer: /^incus-net\d+-lb-[\d.:a-f]+-(tcp|udp|inside)$/,
+  Logical_Router: /^incus-net\d+-lr$/,
+  Logical_Router_Port: /^incus-net\d+-lr-lrp-(int|ext|peer-net\d+|ts-.+)$/,
+  Logical_Switch: /^incus-net\d+-ls-(int|ext)$/,
+  Logical_Switch_Port: /^incus-net\d+-(ls-(int|ext)-lsp-(router|provider)|instance-.+|external-n\d+-.+)$/,
+  Port_Group: /^incus_net\d+(_acl\d+|_(in|e)gress_(allow|allow_stateless|drop|reject)(_logged)?)?$/,
+};
+
+/** Whether this program could have chosen the name. */
+export const isGeneratedName = (table: string, name: string): boolean => GENERATED[table]?.test(name) === true;
 
 /** How OVN calls an interface of an instance. */
 export const portName = (

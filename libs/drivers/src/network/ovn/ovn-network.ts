@@ -59,6 +59,8 @@ export interface OvnAcl {
   readonly egress: readonly NetworkAclRule[];
   /** The address sets that its rules name, unless their addresses are in the rules. */
   readonly sets?: readonly { readonly id: number; readonly name: string; readonly addresses: readonly string[] }[];
+  /** The peers that its rules name as `@network/peer`, each with the ID of the network behind it. Undefined: the link is not up. */
+  readonly peers?: readonly { readonly subject: string; readonly network: number | undefined }[];
 }
 
 export interface OvnLoadBalancer {
@@ -70,8 +72,6 @@ export interface OvnLoadBalancer {
 
 /** Another network that this one reaches without NAT, because both want it. */
 export interface OvnPeer {
-  /** Of the connection, as rules of access lists name it. */
-  readonly name: string;
   readonly network: number;
   /** Addresses of the other network's router, with their subnets. */
   readonly gateways: readonly string[];

@@ -32,7 +32,7 @@ function rowsOf({ id, config, hwaddr }: OvnNetwork, names: OvnNames, link: Trans
       addresses: 'router',
       options: ovsdbMap({ ...(tunnelKey === undefined ? {} : { 'requested-tnl-key': tunnelKey }), 'router-port': port }),
     }),
-    { table: 'Logical_Switch', key: name, columns: {}, isPart: true, joins: { ports: [inside] } },
+    { table: 'Logical_Switch', key: name, columns: {}, isPart: true, isTransit: true, joins: { ports: [inside] } },
   ];
 }
 

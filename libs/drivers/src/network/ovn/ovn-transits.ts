@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import { conflict, Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import { mapEntries, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
 import type { NetworkSpec } from '../driver.js';
@@ -7,6 +7,7 @@ import type { Northbound } from './northbound.js';
 import { ovnNames } from './ovn-names.js';
 import type { OvnTransit, TransitLink } from './ovn-network.js';
 import { transitSwitchPort } from './ovn-transit-rows.js';
+import type { OwnRows } from './own-rows.js';
 import { TransitGateways } from './transit-gateways.js';
 import { joinTransit, leaveTransit } from './transit-switches.js';
 
@@ -30,11 +31,15 @@ export class OvnTransits {
   /** Makes sure that a network can have its place, before anything is written of it. @throws Fault */
   async join(network: number, transit: OvnTransit): Promise<void> {
     await this.northbound.use();
-    const port = this.portRow(transit.name);
-    if (port !== undefined && mapEntries(port['options'])['router-port'] !== ovnNames(network).transitPort(transit.name))
+    const port = transitSwitchPort(transit.name, this.zone);
+    const own = this.northbound.rowsOf(network);
+    if (own.isTaken('Logical_Switch_Port', port) && own.find('Logical_Switch_Port', port) === undefined)
       throw conflict(`Another network uses transit switch ${quote(transit.name)}: change ovn.transit.pattern of the integration`);
+    if (own.isTaken('Logical_Switch', transit.name) && own.findTransit(transit.name) === undefined)
+      throw conflict(`Logical_Switch ${quote(transit.name)} already exists in OVN: change ovn.transit.pattern of the integration`);
     await joinTransit(transit, this.zone);
-    for (const end = Date.now() + COPY_MS; this.northbound.rows.find('Logical_Switch', transit.name) === undefined; await pause(LOOK_MS)) {
+    const isCopied = (): boolean => this.northbound.rowsOf(network).findTransit(transit.name) !== undefined;
+    for (const end = Date.now() + COPY_MS; !isCopied(); await pause(LOOK_MS)) {
       if (Date.now() <= end) continue;
       await leaveTransit(transit, this.zone);
       throw new Fault('internal', `Transit switch ${quote(transit.name)} did not appear in OVN within 10 s: is ovn-ic running?`);
@@ -47,9 +52,10 @@ export class OvnTransits {
     await leaveTransit(transit, this.zone);
   }
 
-  /** As they are, or as the other deployments will have them. One that cannot be had is left out: the network works without it. */
-  async linksOf({ id, name, overlay }: NetworkSpec): Promise<TransitLink[]> {
+  /** As they are, or as the other deployments will have them. A link that fails is left out, so that the network works without it. */
+  async linksOf({ id, overlay }: NetworkSpec): Promise<{ readonly links: TransitLink[]; readonly failures: Fault[] }> {
     const links: TransitLink[] = [];
+    const failures: Fault[] = [];
     const transits = overlay?.transits ?? [];
     this.gateways.follow(
       id,
@@ -61,10 +67,10 @@ export class OvnTransits {
         const place = this.present(id, transit.name) ?? (await joinTransit(transit, this.zone));
         links.push({ ...place, gateways: await this.gatewaysNow(transit, place.gateways), name: transit.name, zone: this.zone });
       } catch (error) {
-        this.warn(`Network ${name} has no connection to other OVN deployments: ${messageOf(error)}`);
+        failures.push(faultFrom(`Failed to connect to transit switch ${quote(transit.name)}`, error));
       }
     }
-    return links;
+    return { links, failures };
   }
 
   /** A network has gone. */
@@ -77,8 +83,9 @@ export class OvnTransits {
   }
 
   /** With what OVN has added to its port. */
-  current(link: TransitLink): TransitLink {
-    return { ...link, tunnelKey: mapEntries(this.portRow(link.name)?.['options'])['requested-tnl-key'] };
+  current(own: OwnRows, link: TransitLink): TransitLink {
+    const port = own.get('Logical_Switch_Port', transitSwitchPort(link.name, link.zone));
+    return { ...link, tunnelKey: mapEntries(port?.['options'])['requested-tnl-key'] };
   }
 
   /** @param known Used as long as there is nothing better. */
@@ -99,16 +106,11 @@ export class OvnTransits {
     return zone;
   }
 
-  private portRow(name: string) {
-    const { rows } = this.northbound;
-    return rows.row('Logical_Switch_Port', rows.find('Logical_Switch_Port', transitSwitchPort(name, this.zone)));
-  }
-
   private present(network: number, name: string): Pick<TransitLink, 'addresses' | 'gateways'> | undefined {
     const names = ovnNames(network);
-    const { rows } = this.northbound;
-    const port = rows.row('Logical_Router_Port', rows.find('Logical_Router_Port', names.transitPort(name)));
-    const group = rows.row('HA_Chassis_Group', rows.find('HA_Chassis_Group', names.transitGroup(name)));
+    const rows = this.northbound.rowsOf(network);
+    const port = rows.get('Logical_Router_Port', names.transitPort(name));
+    const group = rows.get('HA_Chassis_Group', names.transitGroup(name));
     const gateways = referredRows(group?.['ha_chassis']).map((uuid) => String(rows.row('HA_Chassis', uuid)?.['chassis_name']));
     return port === undefined || gateways.length === 0
       ? undefined

@@ -1,8 +1,7 @@
-import { Fault } from '@incus/base/fault.js';
 import { listItems } from '@incus/api/go-text.js';
 import { eui64Address, formatIp, networkOf, nthAddress, parseCidr, parseIp } from '../ip-address.js';
 import { parseRange } from '../network-rules.js';
-import { probeAddress, subnetsOf, type OvnSubnet } from './ovn-addresses.js';
+import { probeAddress, subnetsOf } from './ovn-addresses.js';
 import type { OvnNetwork } from './ovn-network.js';
 
 /** What is asked for an interface. */
@@ -13,7 +12,9 @@ export interface WantedAddresses {
   readonly ipv6: string | undefined;
   /** It is to have none at all. */
   readonly isBare: boolean;
-  /** What it has so far. */
+  /** The IPv4 address that the cluster's database has for it. */
+  readonly stored: string | undefined;
+  /** The IPv4 address of its port in OVN. */
   readonly current: string | undefined;
 }
 
@@ -23,62 +24,68 @@ export interface PortAddresses {
 }
 
 /**
- * Gives the interfaces of a network their addresses, so that each is known before it is used: fixed ones as configured, then what an
- * interface had, then the first free one. IPv6 addresses are those that hosts give themselves.
+ * The addresses of a network's NICs, in their order: fixed ones as configured, then the stored one, then that of the port, then the first
+ * free one. IPv6 addresses are those that hosts give themselves.
+ *
+ * @param nics Those of older instances first: they win where two claim one address, as a copy and its original do.
+ * @param inUse IPv4 addresses of all ports in OVN. None of them is given to a different NIC as a free one.
+ * @returns Undefined for a NIC when no address is left.
  */
-export class PortAddressing {
-  private readonly subnet4: OvnSubnet | undefined;
-  private readonly subnet6: OvnSubnet | undefined;
-  private readonly taken: Set<string>;
-  private readonly ranges: readonly AddressRange[];
-  /** All before it are taken. */
-  private next: { range: number; value: number } | undefined;
-
-  /** @param taken IPv4 addresses that others have. */
-  constructor(config: OvnNetwork['config'], taken: Iterable<string>) {
-    const subnets = subnetsOf(config);
-    [this.subnet4, this.subnet6] = ([4, 6] as const).map((family) => subnets.find((subnet) => subnet.family === family));
-    this.taken = new Set(taken);
-    this.ranges = dynamicRanges(config);
-    if (this.subnet4 !== undefined) this.taken.add(this.subnet4.address).add(formatIp(probeAddress(this.subnet4)));
-  }
-
-  /** @throws Fault `internal` when no address is left. */
-  assign({ hwaddr, ipv4, ipv6, isBare, current }: WantedAddresses): PortAddresses {
-    if (isBare) return { ipv4: undefined, ipv6: undefined };
-    const own = this.subnet6 && eui64Address(networkOf(this.subnet6.gateway), hwaddr);
-    return {
-      ipv4: ipv4 ?? (this.subnet4 === undefined ? undefined : (this.keep(current) ?? this.pick())),
-      ipv6: ipv6 ?? (own === undefined ? undefined : formatIp(own)),
-    };
-  }
-
-  private keep(current: string | undefined): string | undefined {
-    if (current === undefined || this.taken.has(current)) return undefined;
-    const value = ipv4Number(current);
-    if (!this.ranges.some(({ start, end }) => value >= start && value <= end)) return undefined;
-    this.taken.add(current);
-    return current;
-  }
-
-  private pick(): string {
-    const { ranges } = this;
-    let { range, value } = this.next ?? { range: 0, value: ranges[0]?.start ?? 0 };
-    for (; range < ranges.length; range += 1, value = ranges[range]?.start ?? 0)
-      for (; value <= (ranges[range]?.end ?? -1); value += 1) {
-        const address = ipv4Text(value);
-        if (this.taken.has(address)) continue;
-        this.taken.add(address);
-        this.next = { range, value };
-        return address;
-      }
-    throw new Fault('internal', 'Insufficient dynamic addresses allocated: the network has no free IPv4 address');
-  }
+export function assignAddresses(
+  config: OvnNetwork['config'],
+  nics: readonly WantedAddresses[],
+  inUse: readonly string[],
+): (PortAddresses | undefined)[] {
+  const subnets = subnetsOf(config);
+  const [subnet4, subnet6] = ([4, 6] as const).map((family) => subnets.find((subnet) => subnet.family === family));
+  const all = withUniqueAddresses(nics);
+  const taken = new Set(all.flatMap(({ ipv4 }) => ipv4 ?? []));
+  if (subnet4 !== undefined) taken.add(subnet4.address).add(formatIp(probeAddress(subnet4)));
+  const ranges = dynamicRanges(config);
+  const dynamic = subnet4 === undefined ? [] : all.filter(({ ipv4, isBare }) => ipv4 === undefined && !isBare);
+  const chosen = new Map<WantedAddresses, string | undefined>();
+  for (const claim of CLAIMS)
+    for (const nic of dynamic) {
+      const address = chosen.has(nic) ? undefined : claim(nic);
+      if (address === undefined || taken.has(address)) continue;
+      const value = ipv4Number(address);
+      if (!ranges.some(({ start, end }) => value >= start && value <= end)) continue;
+      taken.add(address);
+      chosen.set(nic, address);
+    }
+  const free = freeAddresses(ranges, new Set([...taken, ...inUse]));
+  for (const nic of dynamic) if (!chosen.has(nic)) chosen.set(nic, free.next().value);
+  const prefix = subnet6 && networkOf(subnet6.gateway);
+  return all.map((nic) => {
+    if (nic.isBare) return { ipv4: undefined, ipv6: undefined };
+    const ipv4 = nic.ipv4 ?? chosen.get(nic);
+    if (ipv4 === undefined && subnet4 !== undefined) return undefined;
+    const own = prefix && eui64Address(prefix, nic.hwaddr);
+    return { ipv4, ipv6: nic.ipv6 ?? (own && formatIp(own)) };
+  });
 }
 
-/** Of interfaces with the same fixed address, such as copies, the first has it. @param held Addresses that none of them gets. */
-export function withUniqueAddresses<Nic extends PortAddresses>(nics: readonly Nic[], held: readonly string[] = []): Nic[] {
-  const seen = new Set(held);
+/** The strongest first. A stored address can come from elsewhere, as with an import: a NIC whose port has it goes first. */
+const CLAIMS: readonly ((nic: WantedAddresses) => string | undefined)[] = [
+  ({ stored, current }) => (stored === undefined || stored === current ? current : undefined),
+  ({ stored }) => stored,
+  ({ current }) => current,
+];
+
+function* freeAddresses(ranges: readonly AddressRange[], taken: Set<string>): Generator<string, undefined> {
+  for (const { start, end } of ranges)
+    for (let value = start; value <= end; value += 1) {
+      const address = ipv4Text(value);
+      if (taken.has(address)) continue;
+      // Ranges may overlap.
+      taken.add(address);
+      yield address;
+    }
+}
+
+/** Of NICs with the same fixed address, such as copies, the first has it. */
+function withUniqueAddresses(nics: readonly WantedAddresses[]): WantedAddresses[] {
+  const seen = new Set<string>();
   const unique = (text: string | undefined): string | undefined => {
     const ip = text === undefined ? undefined : parseIp(text);
     const address = ip && formatIp(ip);

@@ -49,7 +49,7 @@ export async function joinTransit({ name, northbound, southbound }: OvnTransit, 
 /** Gives the place up. The last one to do so removes the switch. Safe to repeat. */
 export async function leaveTransit({ name, northbound }: OvnTransit, zone: string): Promise<void> {
   await changeSwitch(northbound, name, (known) => {
-    if (known?.[MANAGED] !== 'true') return { notes: known, result: undefined };
+    if (known?.[MANAGED] !== 'true' || known[`${ALLOCATION}${zone}`] === undefined) return { notes: known, result: undefined };
     const notes = Object.fromEntries(Object.entries(known).filter(([key]) => key !== `${ALLOCATION}${zone}`));
     return { notes: Object.keys(notes).some((key) => key.startsWith(ALLOCATION)) ? notes : undefined, result: undefined };
   });
@@ -77,7 +77,9 @@ async function changeSwitch<T>(
       const where = whereIs('name', name);
       const [found] = await connection.transact(NORTHBOUND, [{ op: 'select', table: 'Transit_Switch', where }]);
       const row: OvsdbRow | undefined = found?.rows?.[0];
-      const { notes, result } = change(row === undefined ? undefined : mapEntries(row['external_ids']));
+      const known = row === undefined ? undefined : mapEntries(row['external_ids']);
+      const { notes, result } = change(known);
+      if (notes === known) return result;
       const content = notes === undefined ? undefined : { name, external_ids: ovsdbMap(notes) };
       // Other deployments take places at the same time.
       const unchanged = { op: 'wait', table: 'Transit_Switch', timeout: 0, where, columns: ['external_ids'], until: '==' };

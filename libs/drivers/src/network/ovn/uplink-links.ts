@@ -3,6 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { ipBatch } from '../../host/ip.js';
 import { run } from '../../host/process.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
+import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { interfaceState } from '../interface-state.js';
 import { parentInterface } from '../parent.driver.js';
@@ -19,23 +20,25 @@ const isThere = (name: string): Promise<boolean> =>
   );
 
 /** Lets OVN reach an uplink from this host. Safe to repeat. @throws Fault */
-export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink): Promise<void> {
+export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink, owner: BridgeOwner): Promise<void> {
   const name = uplink.type === 'bridge' ? uplink.name : parentInterface(uplink.config);
   // Nothing on this host leads there; others may have it.
   if (name === 'none') return;
   if (!(await isThere(name))) throw invalid(`Interface "${name}" of the uplink network "${uplink.name}" does not exist on this server`);
-  if ((await openVSwitch.bridges()).includes(name)) return openVSwitch.mapUplink(uplink.name, name);
+  if ((await openVSwitch.bridges()).includes(name)) return openVSwitch.mapUplink(uplink.name, name, owner);
   const bridge = bridgeOf(uplink);
   if (!(await isThere(`${name}/bridge`))) {
+    await openVSwitch.requireFreeUplink(uplink.name, { bridge, name }, owner);
     const isNew = !(await openVSwitch.chassis()).mappings.has(uplink.name);
     if (isNew && (await interfaceState(name)).addresses.some(({ scope }) => scope === 'global'))
       throw invalid(
         `Interface "${name}" of the uplink network "${uplink.name}" has IP addresses, which would stop working. Remove them, or use a bridge as parent`,
       );
     await ipBatch([`link set ${name} up`]);
-    return openVSwitch.connectUplink(uplink.name, { bridge, name });
+    return openVSwitch.connectUplink(uplink.name, { bridge, name }, owner);
   }
   const [outer, inner] = [`${bridge}a`, `${bridge}b`];
+  await openVSwitch.requireFreeUplink(uplink.name, { bridge, name: inner }, owner);
   const isNew = !(await isThere(outer));
   if (isNew) await ipBatch([`link add ${outer} type veth peer name ${inner}`]);
   const mtu = uplink.config['bridge.mtu'] || (uplink.config['mtu'] ?? '');
@@ -48,16 +51,16 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink)
     `link set ${outer} up`,
     `link set ${inner} up`,
   ]);
-  await openVSwitch.connectUplink(uplink.name, { bridge, name: inner });
+  await openVSwitch.connectUplink(uplink.name, { bridge, name: inner }, owner);
 }
 
 /** Takes down what leads to uplinks that no network needs any more. @param isUsed By the uplink's name. */
-export async function disconnectUplinks(openVSwitch: OpenVSwitch, isUsed: (uplink: string) => boolean): Promise<void> {
+export async function disconnectUplinks(openVSwitch: OpenVSwitch, owner: BridgeOwner, isUsed: (uplink: string) => boolean): Promise<void> {
   const { mappings, borrowed } = await openVSwitch.chassis();
-  for (const uplink of borrowed) if (!isUsed(uplink)) await openVSwitch.mapUplink(uplink, undefined);
+  for (const uplink of borrowed) if (!isUsed(uplink)) await openVSwitch.mapUplink(uplink, undefined, owner);
   for (const [uplink, bridge] of mappings) {
     if (!BRIDGE.test(bridge) || isUsed(uplink)) continue;
-    await openVSwitch.disconnectUplink(uplink);
-    if (await isThere(`${bridge}a`)) await run(['ip', 'link', 'delete', `${bridge}a`]);
+    if ((await openVSwitch.disconnectUplink(uplink, owner)) && (await isThere(`${bridge}a`)))
+      await run(['ip', 'link', 'delete', `${bridge}a`]);
   }
 }
