@@ -466,7 +466,9 @@ onBtrfs('the btrfs driver', () => {
     const devices = [await attach('disk')];
     try {
       const [device = ''] = devices;
-      const made = await makePool(`whole-${process.pid}`, { source: device });
+      // As the names in /dev/disk/by-id are.
+      await exec('ln', ['-s', device, join(work, 'disk-link')]);
+      const made = await makePool(`whole-${process.pid}`, { source: join(work, 'disk-link') });
       expect(made.config['source']).toMatch(/^[0-9a-f-]{36}$/);
       await writeFile(join(made.path, 'mark'), 'mine');
       await driver.unmountPool(made);

@@ -1,4 +1,4 @@
-import { existsSync, lstatSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { rm, rmdir, stat, statfs, truncate } from 'node:fs/promises';
 import { dirname, isAbsolute, normalize } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
@@ -125,7 +125,7 @@ async function requireBtrfs(path: string): Promise<void> {
 
 function isBlockDevice(path: string): boolean {
   if (!isAbsolute(path)) return false;
-  return lstatSync(path, { throwIfNoEntry: false })?.isBlockDevice() ?? false;
+  return statSync(path, { throwIfNoEntry: false })?.isBlockDevice() ?? false;
 }
 
 export async function isMounted(pool: PoolSpec): Promise<boolean> {
