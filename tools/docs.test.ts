@@ -6,6 +6,9 @@ import { GLOBAL_FLAGS } from '../apps/incus/src/cli/global-flags.js';
 import { findCommand, resolve, stripFlags } from '../apps/incus/src/cli/resolve.js';
 import { shellWords } from '../apps/incus/src/cli/shell-words.js';
 import { COMMANDS } from '../apps/incus/src/commands/tree.js';
+import { commandsOf, pagesWithCommands } from '../test/manual/commands.js';
+import { commandsToRun, PLANS } from '../test/manual/plans/all.js';
+import { EXEMPTIONS } from '../test/manual/plans/exemptions.js';
 
 /** What the manual names has to exist: pages, headings, files, commands and their flags. */
 
@@ -38,18 +41,8 @@ function anchorsOf(path: string): string[] {
   );
 }
 
-/** Command lines of shell blocks, and those after a prompt in blocks that show output. Input of `<<` is left out. */
-function commandLines(text: string): string[] {
-  const lines: string[] = [];
-  for (const [, kind, body] of text.matchAll(/^[ \t]*```(sh|text)\n(.*?)^[ \t]*```$/gms)) {
-    const plain = (body ?? '').replace(/(<<-?'?(\w+)'?.*?\n).*?^\2$/gms, '$1').replace(/\\\n/g, ' ');
-    for (const line of plain.split('\n')) {
-      const shown = /^\s*(?:\w*[$]) (.*)$/.exec(line)?.[1];
-      if (kind === 'sh' || shown !== undefined) lines.push(shown ?? line);
-    }
-  }
-  return lines;
-}
+/** Command lines of blocks, without the input of `<<`. */
+const commandLines = (text: string): string[] => commandsOf(text).map((command) => command.text.replace(/\\\n/g, ' ').split('\n')[0] ?? '');
 
 /** Single commands of a command line, without what is set or put before them. */
 const commandsIn = (line: string): string[] =>
@@ -125,4 +118,29 @@ test('the architecture names every folder of the daemon', () => {
   const page = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
   const folders = readdirSync(join(ROOT, 'apps/incusd/src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());
   expect(folders.map(({ name }) => name).filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
+});
+
+describe('the release stage runs the manual', () => {
+  const pages = pagesWithCommands();
+
+  test.each([...pages])('each command of %s is run or has a reason in test/manual/plans/exemptions.ts', (page, commands) => {
+    const toRun = commandsToRun(page, commands);
+    const withoutPlan = page in PLANS ? [] : toRun.map(({ text }) => text);
+    expect(withoutPlan).toEqual([]);
+  });
+
+  test('no plan or exemption outlives its commands', () => {
+    expect(Object.keys(PLANS).filter((page) => !pages.has(page))).toEqual([]);
+    expect(EXEMPTIONS.filter(({ page, commands }) => pages.get(page)?.some(({ text }) => commands.test(text)) !== true)).toEqual([]);
+  });
+
+  test('here-documents, continued lines and transcripts are read as a shell reads them', () => {
+    const script = ['1. Step', '  ```sh', '  # note', '  cat <<EOF', '    a', '  EOF', '  ls \\', '  -l', '  ```'];
+    const transcript = ['```text', 'laptop$ incus exec web -- sh', '# id', 'uid=0', '```'];
+    expect(commandsOf([...script, ...transcript].join('\n'))).toEqual([
+      { text: 'cat <<EOF\n  a\nEOF', line: 4, typed: [] },
+      { text: 'ls \\\n-l', line: 7, typed: [] },
+      { text: 'incus exec web -- sh', line: 11, typed: ['id'] },
+    ]);
+  });
 });

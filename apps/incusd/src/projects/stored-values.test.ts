@@ -127,12 +127,12 @@ test('a block volume does not grow when the limit of its project refuses the new
 
 test('a snapshot cannot bring volatile keys into an instance of a restricted project', async () => {
   const project = await world.project();
-  await create(project, 'a', { devices: { root: ROOT }, config: { 'volatile.evacuate.origin': 'made-up' } });
+  await create(project, 'a', { devices: { root: ROOT }, config: { 'volatile.rebalance.last_move': '1' } });
   await project.must('POST', 'instances/a/snapshots', { name: 's' });
-  await project.must('PATCH', 'instances/a', { config: { 'volatile.evacuate.origin': '' } });
+  await project.must('PATCH', 'instances/a', { config: { 'volatile.rebalance.last_move': '' } });
   await project.setRules({ restricted: 'true' });
   await project.must('PUT', 'instances/a', { restore: 's' });
-  expect((await project.get<Instance>('instances/a')).config['volatile.evacuate.origin']).toBeUndefined();
+  expect((await project.get<Instance>('instances/a')).config['volatile.rebalance.last_move']).toBeUndefined();
 });
 
 test('a refresh cannot bring a disk that is larger than the limit counts', async () => {

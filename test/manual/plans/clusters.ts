@@ -1,0 +1,79 @@
+import type { Plan } from '../plan.js';
+
+const YES = 'echo yes';
+const STOP = 'systemctl stop incusd.socket incusd';
+const FILE = { FILE: 'echo $LAB/exported.db' };
+const THREE_VOTERS = `eventually 'incus cluster list -f csv | grep -cE "database(-leader)?(.?,|$)" | has 3'`;
+const ALL_RUN = `eventually 'incus list -f csv -c s | grep -c RUNNING | has 3'`;
+
+export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
+  'docs/clusters.md': {
+    setup: 'minimal_server; disk sdb; machine two; on two "disk sdc; systemctl start incusd"',
+    steps: [
+      { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
+      { at: 'incus storage create fast', on: ['one'], before: 'add_members three' },
+      { at: 'incus move NAME', before: 'incus create debian idle --target one', words: { NAME: 'echo idle' } },
+      { at: 'incus move NAME', before: 'incus launch debian web --target one', words: { NAME: 'echo web' } },
+      { at: 'incus cluster evacuate', input: YES, after: 'incus list web -f csv -c sL | has "RUNNING,(one|three)"' },
+      { at: 'incus cluster restore', input: YES, after: 'incus list web -f csv -c sL | has RUNNING,two' },
+    ],
+  },
+  // The disk is not full here: test/system/full-disk-runbook.test.ts fills one.
+  'docs/full-disk.md': {
+    setup: `minimal_server; form_cluster m3; incus launch debian web --target m3; incus create debian scratch --target m3
+      incus snapshot create web monday; echo huge | incus file push --create-dirs - web/var/log/huge.log`,
+    steps: [{ at: 'incus cluster evacuate', after: 'incus list -f csv -c nL | has ^web,one$' }],
+  },
+  'docs/cluster-recovery.md': {
+    setup: `minimal_server; form_cluster two three; ${THREE_VOTERS}; machine single spare laptop
+      for name in one two three; do incus launch debian on-$name --target $name; done
+      on laptop "incus remote add home $(serve_client laptop)"`,
+    steps: [
+      { at: 'incus cluster remove three', before: 'on three "signal_daemon KILL"', input: YES },
+
+      { at: STOP, on: ['three'], before: `spawn_daemon; eventually '(incus list || true) 2>&1 | has "no longer a cluster member"'` },
+      { at: 'incusd cluster leave', input: YES },
+      { at: 'incus cluster remove three', on: ['one'], input: YES, fails: /not found/ },
+      { at: 'incus cluster add three', after: `on three "join_with $(tail -n 1 $OUTPUT)"; ${ALL_RUN}; ${THREE_VOTERS}` },
+
+      { at: STOP, before: 'for name in two three; do on $name "signal_daemon KILL"; done' },
+      { at: 'incusd cluster recover-from-quorum-loss  ', input: YES },
+      { at: 'incus cluster remove two', input: YES },
+      {
+        at: 'incus cluster remove three',
+        input: YES,
+        after: `for name in two three; do
+            on $name "incusd cluster leave --force -q; systemctl start incusd; join_with $(incus cluster add $name -q | tail -n 1)"
+          done; ${ALL_RUN}; ${THREE_VOTERS}`,
+      },
+
+      { at: 'incusd cluster repair-log', on: ['single'], before: `minimal_server; ${STOP}; rm -r /var/lib/incus/database/raft*` },
+      { at: 'systemctl start', after: 'incus image list -f csv | has debian' },
+
+      {
+        at: 'incusd cluster show >',
+        on: ['one', 'two', 'three'],
+        before: `for name in one two three; do on $name '${STOP}; ip address add $(address | sed s/^10.0/10.1/)/24 dev eth0'; done`,
+      },
+      {
+        at: 'incusd cluster edit <',
+        after: `for name in one two three; do on $name spawn_daemon; done; eventually 'incus cluster list | has 10.1.0.3'; ${ALL_RUN}`,
+      },
+
+      { at: 'incusd cluster export-database', on: ['one'], words: FILE, after: 'cp /var/lib/incus/server.{crt,key} $LAB/spare/home' },
+      {
+        at: STOP,
+        on: ['spare'],
+        before: `on one 'incus stop --all --force'; for name in one two three; do on $name 'signal_daemon KILL'; done
+          on one 'ip address flush dev eth0'; ip address add 10.1.0.1/24 dev eth0; systemctl start incusd`,
+      },
+      { at: 'incusd cluster restore-database', words: FILE },
+      { at: 'incusd cluster restore-database', words: FILE },
+      {
+        at: 'incus cluster remove two',
+        input: YES,
+        after: `on laptop 'ip address add 10.1.0.99/24 dev eth0; incus remote set-url home https://10.1.0.1:8443; incus list home: | has on-one'`,
+      },
+    ],
+  },
+};

@@ -1,0 +1,27 @@
+import type { Exemption } from '../plan.js';
+
+const PACKAGES = 'Builds or installs packages, which needs a registry or systemd. test/installed does both';
+
+/** `tools/docs.test.ts` still checks these commands against the client's commands and flags, and the scripts of `package.json`. */
+export const EXEMPTIONS: readonly Exemption[] = [
+  { page: 'README.md', commands: /^(npm|sudo apt-get) /, reason: 'Builds, installs or tests the repository that the test runs from' },
+  { page: 'README.md', commands: /incus-quickstart/, reason: 'Needs the quickstart, which test/system/quickstart.test.ts runs' },
+  { page: 'docs/correctness.md', commands: /^npm /, reason: 'Starts the simulations and other tests, some for half an hour' },
+  { page: 'docs/installing.md', commands: /^(npm|apt-get) /, reason: PACKAGES },
+  { page: 'docs/virtual-machines.md', commands: /^sudo apt-get /, reason: PACKAGES },
+  { page: 'docs/client-library.md', commands: /client-branch|^git push|git\+ssh/, reason: 'Commits to this repository and pushes it' },
+  {
+    page: 'docs/cloud-init.md',
+    commands: /cloud-init status/,
+    reason: 'Needs a full Debian and its mirror. test/release/debian-machine.test.ts runs cloud-init',
+  },
+  { page: 'docs/identity.md', commands: /^fga /, reason: 'The client of OpenFGA is not packaged for Debian' },
+  { page: 'docs/networks.md', commands: /sriov/, reason: 'Needs a network card with SR-IOV' },
+  { page: 'docs/storage.md', commands: /\btank\b/, reason: 'Needs ZFS in the kernel. test/storage runs it in a VM' },
+  { page: 'docs/virtual-machines.md', commands: / (pci address|gpu pci|nic nictype=physical)/, reason: 'Needs PCI devices and an IOMMU' },
+  {
+    page: 'docs/moving-from-lxd-and-incus.md',
+    commands: /^lxd-to-incus .*# on (one member|every other)/,
+    reason: 'Needs a cluster of LXD, which test/release/takeover-cluster.test.ts takes over',
+  },
+];

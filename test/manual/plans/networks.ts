@@ -1,0 +1,34 @@
+import type { Plan } from '../plan.js';
+
+export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
+  'docs/networks.md': {
+    setup: 'systemctl start incusd; form_cluster two; machine single; on single "minimal_server; ip address add 192.0.2.1/24 dev eth0"',
+    steps: [
+      { at: 'incus network create lan', on: ['single'] },
+      {
+        at: 'incus config device override',
+        before: `incus delete --force web; incus profile device set default eth0 network=lan; incus launch debian web`,
+      },
+      { at: 'incus config device set web eth0 limits', kernelLacks: /the kernel of the host cannot do it/ },
+      { at: 'incus network create office --type=macvlan parent=eth1 --target one', on: ['one'] },
+      { at: 'incus network set lan tunnel', on: ['single'] },
+      { at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ },
+    ],
+  },
+  'docs/ovn.md': {
+    setup:
+      'minimal_server; form_cluster two three; ovn_central; for name in one two three; do on $name ovn_host; done; incus cluster role add one ovn-chassis',
+    steps: [
+      {
+        at: 'incus network load-balancer create',
+        before: 'ovn_web_server web1 10.30.0.11; ovn_web_server web2 10.30.0.12',
+      },
+      {
+        at: 'incus network load-balancer info',
+        after: `for name in web1 web2; do eventually "from_uplink curl -sm 2 http://192.0.2.110 | has $name"; done`,
+      },
+      { at: 'incus network integration create', before: 'ovn_interconnect' },
+      { at: 'incus network peer create', after: 'ovn-ic-nbctl ts-list | has offices' },
+    ],
+  },
+};

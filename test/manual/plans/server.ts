@@ -1,0 +1,66 @@
+import type { Plan } from '../plan.js';
+
+const WITH_WEB = 'minimal_server; incus launch debian web';
+
+/** Pages about containers on one server. */
+export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
+  'README.md': {
+    setup: 'systemctl start incusd; machine two',
+    steps: [
+      { at: 'sudo incus launch images:debian/12 desktop', after: 'incus list desktop -f csv -c st | has RUNNING,VIRTUAL-MACHINE' },
+      { at: 'sudo lxd-to-incus --dry-run', on: ['two'], before: 'stock_lxd' },
+      { at: 'sudo lxd-to-incus', input: 'echo yes', after: 'incus list web -f csv -c s | has RUNNING' },
+    ],
+  },
+  'docs/first-server.md': {
+    setup: 'systemctl start incusd; machine two',
+    steps: [
+      { at: 'incus admin init --preseed', on: ['two'], before: 'disk sdb; systemctl start incusd' },
+      { at: 'incus exec web', after: 'has ^web$ <$OUTPUT; incus storage show default | has "driver: btrfs"' },
+    ],
+  },
+  'docs/cloud-init.md': {
+    setup: 'minimal_server',
+    steps: [{ at: 'incus launch', after: 'incus config get web cloud-init.user-data | has nginx' }],
+  },
+  'docs/guest-api.md': {
+    setup: 'minimal_server',
+    steps: [
+      { at: 'incus exec', after: 'has frontend <$OUTPUT' },
+      { at: 'incus list', after: 'has web,READY <$OUTPUT' },
+    ],
+  },
+  'docs/images-and-remotes.md': {
+    setup: `systemctl start incusd; incus admin init --minimal; machine laptop
+      cp $IMAGES/{image.tar.xz,rootfs.squashfs} .; tar -C $IMAGES/tree -cJf metadata.tar.xz templates metadata.yaml`,
+    steps: [
+      { at: 'incus publish web/before', before: 'incus snapshot create web before; incus exec web -- touch /root/changed' },
+      { at: 'incus remote add office', on: ['laptop'], words: { 'eyJjbGllbnRfbmFtZSI6ImxhcHRvcCIsImZpbmdl…': 'tail -n 1 $OUTPUT' } },
+      { at: 'incus exec office:web', after: 'has ^web$ <$OUTPUT' },
+    ],
+  },
+  'docs/projects-and-profiles.md': { setup: 'minimal_server' },
+  'docs/snapshots-and-backups.md': { setup: `${WITH_WEB}; incus storage volume create default data` },
+  'docs/storage.md': {
+    setup: 'minimal_server; disk sdb; echo hello >notes.txt',
+    steps: [{ at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' }],
+  },
+  'docs/troubleshooting.md': {
+    setup: WITH_WEB,
+    steps: [
+      {
+        at: 'incus warning show',
+        before:
+          'ip link set eth1 down; incus network create office --type=physical parent=eth1; eventually "incus warning list -f csv | has ."',
+        words: { UUID: 'incus warning list -f csv -c u | tail -n 1' },
+      },
+      { at: 'incus monitor', background: 'endless' },
+    ],
+  },
+  'docs/client-library.md': {
+    setup: `${WITH_WEB}; incus image import $IMAGES/image.tar.xz --alias tiny; incus config set core.https_address=10.0.0.1:8443
+      mkdir /srv/docs; echo '{"scripts": {"package": "node $REPOSITORY/tools/package/main.mjs"}}' >package.json
+      awk '/^\`\`\`$/ { file = "" } file { print >file } /^\`\`\`js$/ { file = ++n == 1 ? "trust.mjs" : "list.mjs" }' $REPOSITORY/docs/client-library.md`,
+    steps: [{ at: 'node list.mjs', after: 'has "^0 Linux" <$OUTPUT' }],
+  },
+};

@@ -1,0 +1,49 @@
+import type { Plan } from '../plan.js';
+
+const booted = (name: string): string => `eventually 'incus exec ${name} -- true'`;
+const WITH_V1 = `minimal_server; allow_vms; incus launch images:debian/12 v1 --vm -d root,size=200MiB; ${booted('v1')}`;
+const NBD_LISTENS = "eventually 'test -S v1.sock'";
+
+export const VM_PLANS: Readonly<Record<string, Plan>> = {
+  'docs/virtual-machines.md': {
+    setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
+      incus network create other; mkdir /srv/source; genisoimage -quiet -o debian.iso /srv/source
+      machine other; on other 'minimal_server; allow_vms'; incus remote add other $(on other 'serve_client one')`,
+    steps: [
+      {
+        at: 'incus exec web -- bash',
+        before: `incus delete --force db; ${booted('web')}; incus exec web -- sh -c 'printf "#!/bin/sh\\nexec sh" >/bin/bash; chmod +x /bin/bash'`,
+      },
+      { at: 'incus create web --empty', before: 'incus stop --force web; incus rename web debian' },
+      {
+        at: 'incus console web --type=vga',
+        before: `printf '#!/bin/sh\\nsocat -u /dev/null "unix:\${1#spice+unix://}"' >$LAB/bin/remote-viewer; chmod +x $LAB/bin/remote-viewer`,
+      },
+      {
+        at: 'incus config set web limits.cpu',
+        before: `incus delete --force web; incus rename debian web; incus start web; ${booted('web')}`,
+      },
+      {
+        at: 'incus config set web migration.stateful',
+        before: `incus delete --force web; incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
+      },
+      { at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` },
+      { at: 'incus move web --target two --stateless', before: 'incus move web --target one --stateless' },
+    ],
+  },
+  'docs/nbd.md': {
+    setup: WITH_V1,
+    steps: [
+      { at: 'incus storage volume nbd', background: 'ends', after: NBD_LISTENS },
+      { at: 'incus storage volume nbd', background: 'ends', after: NBD_LISTENS },
+      { at: 'qemu-img convert -n', after: `eventually 'incus start v1'; ${booted('v1')}` },
+    ],
+  },
+  'docs/uefi-variables.md': {
+    setup: `${WITH_V1}; incus stop v1`,
+    steps: [
+      { at: 'incus low-level nvram edit', input: 'incus low-level nvram get v1 Boot0001 --format=yaml' },
+      { at: 'incus low-level nvram set v1 Boot0010', after: 'incus low-level nvram get v1 Boot0010 | has Debian' },
+    ],
+  },
+};
