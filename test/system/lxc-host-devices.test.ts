@@ -1,7 +1,7 @@
 /** What containers get of the host: device files, parts of folders, interfaces that share a parent, and limits of these. */
 import { describe, expect, jest, test } from '@jest/globals';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deviceNumber } from '@incus/drivers/host/device-number.js';
 import { nodeMount } from '@incus/drivers/instance/device-node.js';
@@ -126,6 +126,47 @@ when('what containers on LXC get of the host', () => {
     await expect(bed.driver.update(plain, with_('far'), handle)).rejects.toThrow('resolves outside of');
     await bed.driver.update(plain, with_('inner'), handle);
     expect((await run(plain, handle, 'cat /mnt/part/hello')).stdout).toBe('hi');
+  });
+
+  test('devices that a running container accepts do not keep it from starting', async () => {
+    const plain = specOf('restart');
+    mkdirSync(join(plain.rootfsPath, 'usr/lib'), { recursive: true });
+    symlinkSync('/../../usr/lib', join(plain.rootfsPath, 'lib'));
+    // Outside of the daemon's directory: one source below a private directory, and one with a mount below it.
+    const [hidden, open] = [mkdtempSync(`${bed.base}-`), mkdtempSync(`${bed.base}-`)];
+    const below = join(open, 'below');
+    chmodSync(open, 0o755);
+    for (const directory of [join(hidden, 'src/below'), below]) mkdirSync(directory, { recursive: true });
+    writeFileSync(join(hidden, 'src/file'), 'file');
+    const mounted = [join(hidden, 'src/below'), below];
+    try {
+      for (const point of mounted) {
+        execFileSync('mount', ['--make-shared', '-t', 'tmpfs', 'none', point]);
+        writeFileSync(join(point, 'deep'), 'deep');
+      }
+      const disk = (device: string, source: string, more: Partial<MountSpec> = {}): MountSpec => ({
+        ...{ device, source, target: `/lib/${device}`, readonly: false, recursive: false, isFile: false, idmapped: false, options: [] },
+        ...more,
+      });
+      const mounts = [
+        disk('tree', join(hidden, 'src'), { recursive: true }),
+        disk('file', join(hidden, 'src/file'), { isFile: true }),
+        disk('top', open),
+        nodeMount(devicesOf(plain.key), 'zero', '/lib/zero', ZERO),
+      ];
+      const spec = { ...plain, mounts };
+      const LOOK = 'cd /usr/lib; cat tree/below/deep file; ls top/below; test -c zero && echo zero';
+      const first = await start(plain);
+      await bed.driver.update(plain, spec, first);
+      expect((await run(spec, first, LOOK)).stdout).toBe('deepfilezero');
+      await bed.driver.kill(spec);
+      await bed.driver.release(spec);
+      expect((await run(spec, await start(spec), LOOK)).stdout).toBe('deepfilezero');
+      expect([readdirSync(devicesOf(plain.key)).length, ...mounted.map((point) => readdirSync(point))]).toEqual([1, ['deep'], ['deep']]);
+    } finally {
+      for (const point of mounted) spawnSync('umount', ['--lazy', point]);
+      for (const directory of [hidden, open]) rmSync(directory, { recursive: true });
+    }
   });
 
   describe('interfaces', () => {

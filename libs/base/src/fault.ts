@@ -98,6 +98,11 @@ export function faultFrom(attempted: string, cause: unknown): Fault {
   return new Fault(kind, `${attempted}: ${publicMessageOf(cause)}`, detail, { cause });
 }
 
+/** In the `detail` of a Fault: the contract reports it as an internal error, but it is an everyday condition that needs no log. */
+export const EVERYDAY = { isEveryday: true } as const;
+
+export const isEveryday = (error: unknown): boolean => error instanceof Fault && error.detail['isEveryday'] === true;
+
 export const invalid = (message: string, detail?: Readonly<Record<string, unknown>>): Fault => new Fault('invalid', message, detail);
 export const notFound = (message: string, detail?: Readonly<Record<string, unknown>>): Fault => new Fault('not-found', message, detail);
 export const conflict = (message: string, detail?: Readonly<Record<string, unknown>>): Fault => new Fault('conflict', message, detail);

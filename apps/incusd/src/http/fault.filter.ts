@@ -1,6 +1,6 @@
 import { Catch, HttpException, type ArgumentsHost, type ExceptionFilter } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { Fault, type FaultKind, publicMessageOn } from '@incus/base/fault.js';
+import { Fault, isEveryday, type FaultKind, publicMessageOn } from '@incus/base/fault.js';
 import { InvariantError } from '@incus/base/invariant.js';
 import { errorEnvelope } from '@incus/api/envelope.js';
 import type { Log } from '../log.js';
@@ -69,7 +69,7 @@ export class FaultFilter implements ExceptionFilter {
   answer(error: unknown, request: FastifyRequest, reply: FastifyReply): void {
     const answer = answerFor(error, this.member());
     // What cannot be answered now (no majority, still starting) is told to who asked, at every try.
-    const isExpected = answer.status === 501 || (error instanceof Fault && error.kind === 'unavailable');
+    const isExpected = answer.status === 501 || isEveryday(error) || (error instanceof Fault && error.kind === 'unavailable');
     if (answer.status >= 500 && !isExpected)
       this.log.error({ err: error, method: request.method, url: withoutSecrets(request.url) }, 'request failed');
     if (error instanceof InvariantError) process.emit('uncaughtException', error);

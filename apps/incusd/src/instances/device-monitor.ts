@@ -4,6 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
+import { isMissing } from '@incus/drivers/host/if-present.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
@@ -134,7 +135,7 @@ function identityOf(path: string): string {
   return found === undefined ? '' : `${found.mode}:${found.rdev}`;
 }
 
-/** Users choose these paths: one may be too long, or a link to itself. Nothing is there then, as for the instance. */
+/** Users choose these paths: one may be too long, or a link to itself. Nothing is watched then; the start of the instance reports the error. */
 function lookAt(path: string): Stats | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false });
@@ -148,7 +149,7 @@ function entriesOf(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    if (isMissing(error)) return [];
     throw error;
   }
 }

@@ -1,10 +1,12 @@
-import { lstatSync } from 'node:fs';
-import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import { lstatSync, type Stats } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { conflict, Fault, faultFrom, invalid, publicMessageOf } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
 import { quote } from '@incus/api/go-text.js';
 import type { JudgedInstance } from '@incus/db/admission/judged.js';
 import { exclusiveVolumesOf, holdersOf } from '@incus/db/admission/volume-claims.js';
 import type { View } from '@incus/db/store/store.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { extraDisks, isDiskRequired } from './instance-spec.js';
 
 /**
@@ -24,6 +26,17 @@ export function requireHostPaths(devices: DevicesMap, before: DevicesMap): void 
       );
   }
 }
+
+/**
+ * Looks at the path of the host that a device names.
+ * @returns Undefined only if it is missing: an optional disk on a failing file system must not be left out silently.
+ * @throws Fault `invalid`, naming the device
+ */
+export const statSource = (device: string, path: string): Promise<Stats | undefined> =>
+  ifPresent(stat(path)).catch((cause: unknown) => {
+    const message = `Failed to start device ${quote(device)}: Cannot access its source: ${publicMessageOf(cause)}`;
+    throw new Fault('invalid', message, { path }, { cause });
+  });
 
 /**
  * Earlier versions let two VMs get one unshared block volume. Both stay usable, but only one at a time.

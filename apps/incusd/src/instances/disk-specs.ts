@@ -11,6 +11,7 @@ import type { MountSpec } from '@incus/drivers/instance/driver.js';
 import { diskIn } from '@incus/drivers/storage/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { statSource } from './disk-sources.js';
 import { HostSources } from './host-sources.js';
 import { mergeRawIdmap } from './id-map-merge.js';
 import { type DeviceEntry, extraDisks, isDiskRequired, rootDisk } from './instance-spec.js';
@@ -83,7 +84,7 @@ export class DiskSpecs {
       return { source: { path: disk }, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
     }
     if (!source.startsWith('/')) throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device ${quote(name)})`);
-    const found = await stat(source).catch(() => undefined);
+    const found = await statSource(name, source);
     if (found === undefined) {
       if (!isDiskRequired(device)) return undefined;
       throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`);
@@ -176,6 +177,7 @@ async function cacheFor(device: string, source: DiskSpec['source']): Promise<Dis
     await handle.close();
     return 'none';
   } catch {
+    // A best-effort probe for direct I/O. QEMU reports a file that cannot be opened at all.
     return 'writeback';
   }
 }

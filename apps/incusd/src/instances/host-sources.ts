@@ -1,4 +1,3 @@
-import { stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
@@ -19,6 +18,7 @@ import { Settings } from '../config/settings.js';
 import { StoreOf } from '../store.port.js';
 import { followsHardware, hardwareDevices, hardwareFiles } from './host-hardware.js';
 import { type DeviceEntry, devicesOfType, instanceKey } from './instance-spec.js';
+import { statSource } from './disk-sources.js';
 
 type Instance = Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices' | 'expandedConfig'>;
 
@@ -113,7 +113,7 @@ export class HostSources {
     const source = sourceOf(device);
     const { major = '', minor = '' } = device;
     const type = device['type'] === 'unix-block' ? 'b' : 'c';
-    const found = await stat(source).catch(() => undefined);
+    const found = await statSource(name, source);
     if (found === undefined && (major === '' || minor === '')) {
       if (!isTrueOrEmpty(device['required'])) return undefined;
       throw fail("The required device path doesn't exist and the major and minor settings are not specified");

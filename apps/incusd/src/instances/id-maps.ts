@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { Injectable } from '@nestjs/common';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/go-text.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { parseRawIdmap } from '@incus/api/raw-idmap.js';
@@ -9,6 +9,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import type { View } from '@incus/db/store/store.js';
 import type { IdRange, InstanceType } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { isMissing } from '@incus/drivers/host/if-present.js';
 import { mergeRawIdmap } from './id-map-merge.js';
 import { idmapOf, isPrivileged } from './instance-spec.js';
 import { type IdSpan, isolatedStart, ownSpan } from './isolated-ids.js';
@@ -123,7 +124,9 @@ function rangeOf(path: string): IdSpan {
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
-  } catch {
+  } catch (error) {
+    // With the default range instead of an unreadable file, containers could get the ids of a user of the host.
+    if (!isMissing(error)) throw faultFrom(`Cannot read ${path}`, error);
     return DEFAULT_RANGE;
   }
   const ranges = text

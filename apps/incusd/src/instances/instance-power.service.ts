@@ -202,7 +202,7 @@ export class InstancePowerService {
     const handle = await started.catch(async (error: unknown) => {
       // A refusal says everything; the log is of an earlier start then.
       if (error instanceof Fault && error.kind !== 'internal') throw error;
-      const reason = await driver.lastFailure(spec).catch(() => '');
+      const reason = await driver.lastFailure(spec).catch((cause: unknown) => `its log cannot be read: ${messageOf(cause)}`);
       const message = messageOf(error);
       throw new Fault('internal', message.includes(reason) ? message : `${message}: ${reason}`, {}, { cause: error });
     });

@@ -85,6 +85,7 @@ export class InstanceStateService {
 
   private async disk(instance: InstanceRecord): Promise<Record<string, InstanceStateDisk>> {
     const [name, device] = rootDisk(instance.expandedDevices);
+    // Best effort: the state of an instance is shown also while its pool is unavailable, which has a warning of its own.
     const usage = await this.volumes.usageBytes(this.specs.volumeOf(instance)).catch(() => undefined);
     return usage === undefined ? {} : { [name]: { usage, total: parseByteSize(device['size'] ?? '') } };
   }

@@ -1,4 +1,3 @@
-import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
@@ -9,6 +8,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { Settings } from '../config/settings.js';
 import { type InstanceVolume, InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { refuseUnsupportedRun } from './config-checks.js';
+import { statSource } from './disk-sources.js';
 import { DiskSpecs, limitsOf } from './disk-specs.js';
 import { machineHardware } from './host-hardware.js';
 import { HostSources } from './host-sources.js';
@@ -140,7 +140,7 @@ export class SpecBuilder {
     // Where it was configured before paths were asked for: it would cover the root.
     if (!device['path']) throw invalid(`Failed to start device "${name}": "path" is missing. Set it, or remove the device`);
     const { path, isUnmapped = false, ...source } = await this.sourceOf(instance, name, device);
-    const found = await stat(path).catch(() => undefined);
+    const found = await statSource(name, path);
     if (found === undefined) {
       if (!isDiskRequired(device)) return undefined;
       throw new Fault('invalid', `Failed to start device "${name}": Missing source path "${device['source'] ?? ''}" for disk "${name}"`);

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { Fault, notFound } from '@incus/base/fault.js';
+import { Fault, isEveryday, notFound } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/operation.js';
 import type { Caller } from '../access/caller.js';
 import { demandInProject, may } from '../access/authorizer.js';
@@ -125,7 +125,8 @@ export class OperationsService {
   /** Clients are not told everything about what nobody expected; somebody has to be. */
   private report(operation: Operation): void {
     const { failure, id } = operation;
-    if (!operation.isFinal || failure === undefined || (failure instanceof Fault && failure.kind !== 'internal')) return;
+    if (!operation.isFinal || failure === undefined || isEveryday(failure) || (failure instanceof Fault && failure.kind !== 'internal'))
+      return;
     this.log.error({ err: failure, operation: id, description: operation.render().description }, 'operation failed');
   }
 

@@ -14,6 +14,6 @@ export interface DeviceNode {
 export type MadeSource =
   | ({ readonly kind: 'node' } & DeviceNode)
   /** What `path` leads to below `directory`; a link that leads out of it is an error, whenever it was put there. */
-  | { readonly kind: 'part'; readonly directory: string; readonly path: string }
+  | { readonly kind: 'part'; readonly directory: string; readonly path: string; readonly withMounts?: boolean }
   /** The file system on a block device of the host. */
   | { readonly kind: 'filesystem'; readonly blockDevice: string; readonly readonly: boolean };

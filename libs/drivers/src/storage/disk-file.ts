@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { bytesOf } from '../host/block-device.js';
+import { ifPresent } from '../host/if-present.js';
 
 /** Disks of volumes: of virtual machines, and of the content types `block` and `iso`. */
 
@@ -119,12 +120,4 @@ export function fileDisk(directory: string): VolumeDisk {
   };
 }
 
-export async function ifPresent<T>(found: Promise<T>): Promise<T | undefined> {
-  try {
-    return await found;
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
-    throw error;
-  }
-}
+export { ifPresent };

@@ -4,6 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../instance-runtime.js';
 import { driverRef, instanceKey } from '../instance-spec.js';
@@ -45,7 +46,7 @@ export class InstanceLogs {
   }
 
   async execOutputNames(instance: InstanceRecord): Promise<string[]> {
-    const names = await readdir(this.execOutputFolder(instance)).catch(() => []);
+    const names = (await ifPresent(readdir(this.execOutputFolder(instance)))) ?? [];
     return names.filter((name) => EXEC_OUTPUT_NAME.test(name)).sort();
   }
 
@@ -70,7 +71,7 @@ export class InstanceLogs {
 }
 
 async function requireFile(path: string | undefined): Promise<string> {
-  const found = path === undefined ? undefined : await stat(path).catch(() => undefined);
+  const found = path === undefined ? undefined : await ifPresent(stat(path));
   if (path === undefined || found?.isFile() !== true) throw notFound('Not Found');
   return path;
 }

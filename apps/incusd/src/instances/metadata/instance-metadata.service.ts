@@ -11,6 +11,7 @@ import { ConfinedTree } from '@incus/drivers/image/confined-tree.js';
 import { imageMetadataYaml } from '@incus/drivers/image/image-pack.js';
 import type { WrittenMetadata } from '@incus/drivers/image/metadata-yaml.js';
 import { METADATA_BYTES_MAX } from '@incus/drivers/image/templates.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
@@ -191,11 +192,7 @@ function checkName(name: string): void {
 
 const missing = (name: string): Fault => notFound(`Template ${quote(name)} not found`);
 
-const isDirectory = (path: string): Promise<boolean> =>
-  lstat(path).then(
-    (found) => found.isDirectory(),
-    () => false,
-  );
+const isDirectory = async (path: string): Promise<boolean> => (await ifPresent(lstat(path)))?.isDirectory() === true;
 
 async function makeFolder(path: string): Promise<void> {
   if (await isDirectory(path)) return;

@@ -25,6 +25,7 @@ export class LiveConnections {
     const awaited = new Map<string, (connection: LiveConnection) => void>();
     let fail = (_reason: Error): void => undefined;
     const over = new Promise<never>((_resolve, reject) => (fail = reject));
+    // Reported to those who wait for a connection; there may be none.
     over.catch(() => undefined);
     const end = (): void => {
       this.meetings.delete(token);

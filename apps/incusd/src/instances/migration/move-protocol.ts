@@ -73,6 +73,7 @@ function refusalIn(text: string): Fault | undefined {
   try {
     return refusalOfTarget(JSON.parse(text));
   } catch {
+    // Not JSON, so not a refusal: the caller reports the unexpected message.
     return undefined;
   }
 }

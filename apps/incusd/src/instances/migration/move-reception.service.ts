@@ -55,6 +55,7 @@ export class MoveReception {
       await this.take(channel, abort.signal);
     } catch (error) {
       this.log.warn({ reason: messageOf(error) }, 'incoming move failed');
+      // Best effort: if the connection is lost, the source reports that.
       await sendDocument(channel, refusalOf(error)).catch(() => undefined);
     } finally {
       channel.close();

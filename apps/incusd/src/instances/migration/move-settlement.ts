@@ -72,7 +72,7 @@ export class MoveSettlement {
   async settleNoted(): Promise<void> {
     for (const noted of this.local.volumeIntents()) {
       const end = endOf(noted);
-      if (end !== undefined && !this.underway.has(end.token)) await this.settle(end).catch(() => undefined);
+      if (end !== undefined && !this.underway.has(end.token)) await this.settleOrRetry(end);
     }
   }
 
@@ -87,6 +87,11 @@ export class MoveSettlement {
   stop(): void {
     this.isStopped = true;
     for (const timer of this.timers) clearTimeout(timer);
+  }
+
+  /** For callers that nobody waits for: {@link settle} has logged the failure and scheduled the next attempt. */
+  private async settleOrRetry(end: MoveEnd): Promise<void> {
+    await Promise.allSettled([this.settle(end)]);
   }
 
   private async settleNow({ volume, kind, token }: MoveEnd): Promise<boolean> {
@@ -129,7 +134,7 @@ export class MoveSettlement {
     const timer = setTimeout(() => {
       this.timers.delete(timer);
       const isNoted = this.local.volumeIntents().some(({ kind, value }) => kind === end.kind && value === end.token);
-      if (isNoted) void this.settle(end).catch(() => undefined);
+      if (isNoted) void this.settleOrRetry(end);
     }, RETRY_MS);
     timer.unref();
     this.timers.add(timer);

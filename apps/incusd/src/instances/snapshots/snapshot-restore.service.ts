@@ -1,7 +1,7 @@
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, messageOf, notFound } from '@incus/base/fault.js';
+import { invalid, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { ORIGIN_KEY } from '@incus/db/repositories/evacuation-origins.repository.js';
@@ -18,7 +18,6 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects.re
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
-import { Log } from '../../log.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
@@ -36,6 +35,7 @@ import { SnapshotRecovery } from './snapshot-recovery.js';
 import { ConfigChecks } from '../config-checks.js';
 import { withTrustedVolatile } from '../guarded-volatile.js';
 import { admit } from '../instance-admission.js';
+import { afterRestart } from '../failed-restart.js';
 
 /**
  * Makes an instance what it was when a snapshot was taken: files, configuration, devices. The former files are kept
@@ -53,7 +53,6 @@ export class SnapshotRestoreService {
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
-    @Log private readonly log: Log,
   ) {}
 
   /**
@@ -109,14 +108,7 @@ export class SnapshotRestoreService {
     try {
       await work();
     } catch (error) {
-      if (wasRunning) {
-        await this.power
-          .start(caller, this.current(instanceId), signal)
-          .catch((failure: unknown) =>
-            this.log.error({ reason: messageOf(failure) }, 'could not restart an instance after its failed restore'),
-          );
-      }
-      throw error;
+      throw wasRunning ? await afterRestart(error, this.power.start(caller, this.current(instanceId), signal)) : error;
     }
     if (wasRunning || stateful) await this.power.start(caller, this.current(instanceId), signal, { isStateful: stateful });
   }

@@ -1,7 +1,7 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
+import { ifPresent } from '../../host/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
-import { ifPresent } from '../../storage/disk-file.js';
 import type { InstanceSpec, MountSpec } from '../driver.js';
 import { parseRawLxc } from './lxc-config.js';
 
@@ -29,7 +29,7 @@ export async function mountedDeviceRules({
   return [...rules];
 }
 
-const isInDev = (path: string): boolean => /^\/dev(\/|$)/.test(path) && !USER_DIRECTORIES.test(path);
+export const isInDev = (path: string): boolean => /^\/dev(\/|$)/.test(path) && !USER_DIRECTORIES.test(path);
 
 /** Undefined for a device node that the daemon makes, a block device that it mounts, and a link that leaves the allowed directory. */
 async function sourceOf({ source, made }: MountSpec): Promise<string | undefined> {

@@ -16,9 +16,8 @@ export async function serveFiles(
   const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init });
   const lists = container === undefined ? [servers] : [servers, container.helpers];
   for (const list of lists) list.add(server);
-  void server.ended.then(
-    () => lists.forEach((list) => list.delete(server)),
-    () => undefined,
-  );
+  // The client sees a failure as the end of its stream.
+  const forget = (): void => lists.forEach((list) => list.delete(server));
+  void server.ended.then(forget, forget);
   return server.stream;
 }

@@ -11,6 +11,7 @@ export function namespaceOf(init: ProcessIdentity): string {
     const namespace = pidNamespaceOf(init.pid);
     return isRunning(init) ? namespace : '';
   } catch {
+    // An exiting process loses its namespaces while it still counts as running. Without one, no guest is recognized.
     return '';
   }
 }

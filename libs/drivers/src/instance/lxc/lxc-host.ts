@@ -1,6 +1,8 @@
-import { access, readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { messageOf } from '@incus/base/fault.js';
+import { ifInstalled, ifPresent, isPresent } from '../../host/if-present.js';
 import { detectCgroups, type CgroupLayout } from '../../host/cgroup.js';
 import { type NumaNodes, readNumaNodes } from '../../host/numa-nodes.js';
 import { run } from '../../host/process.js';
@@ -19,15 +21,10 @@ export interface HostFacts extends LxcHost {
 
 const LXCFS_MOUNTS = ['/var/lib/incus-lxcfs', '/var/lib/lxcfs'];
 
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
-
 export async function lookAtHost(): Promise<HostFacts> {
   const shown = await Promise.all(
     SHOWN_PATHS.map(async (path) => {
+      // A best-effort probe: these mounts are optional, and an automount such as binfmt_misc may fail in many ways.
       const found = await stat(path).catch(() => undefined);
       return found === undefined ? undefined : ([path, found.isDirectory()] as const);
     }),
@@ -48,10 +45,11 @@ export async function lookAtHost(): Promise<HostFacts> {
 /** The first of the places where lxcfs is mounted. */
 export async function findLxcfs(mountPoints: readonly string[] = LXCFS_MOUNTS): Promise<Lxcfs | undefined> {
   for (const mountPoint of mountPoints) {
+    // A best-effort probe: a dead lxcfs answers ENOTCONN, and containers start without it.
     const files = await readdir(`${mountPoint}/proc`).catch(() => undefined);
     if (files === undefined) continue;
     const cpu = 'sys/devices/system/cpu';
-    const cpuFiles = await readdir(`${mountPoint}/${cpu}`).catch((): string[] => []);
+    const cpuFiles = (await ifPresent(readdir(`${mountPoint}/${cpu}`))) ?? [];
     // A complete directory replaces the kernel's; an older lxcfs has only the files that differ.
     const cpuEntries = cpuFiles.includes('uevent') ? [cpu] : cpuFiles.map((name) => `${cpu}/${name}`);
     return { mountPoint, entries: [...files.map((name) => `proc/${name}`), ...cpuEntries] };
@@ -72,10 +70,11 @@ async function apparmorProfile(): Promise<string | undefined> {
 
 /** Why containers run without a profile of AppArmor; undefined where they have one. */
 export async function lackOfApparmor(): Promise<string | undefined> {
-  const enabled = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
+  const enabled = (await ifPresent(readFile('/sys/module/apparmor/parameters/enabled', 'utf8'))) ?? 'N';
   if (!enabled.startsWith('Y')) return "AppArmor isn't available on this kernel";
-  if (!(await exists('/sys/kernel/security/apparmor/profiles'))) return "AppArmor's profiles cannot be reached: securityfs is not mounted";
-  if (!(await exists('/usr/sbin/apparmor_parser'))) return 'Instances are started without profiles: install the package "apparmor"';
+  if (!(await isPresent('/sys/kernel/security/apparmor/profiles')))
+    return "AppArmor's profiles cannot be reached: securityfs is not mounted";
+  if (!(await isPresent('/usr/sbin/apparmor_parser'))) return 'Instances are started without profiles: install the package "apparmor"';
   return undefined;
 }
 
@@ -99,8 +98,13 @@ export const LXC_FEATURES = [
 
 /** @returns the version of the installed tools, or why they cannot be used. */
 export async function lxcVersion(): Promise<{ readonly version: string; readonly reason: string }> {
-  const result = await run(['lxc-start', '--version']).catch(() => undefined);
-  if (result === undefined || result.exitCode !== 0) return { version: '', reason: 'LXC is not installed (lxc-start not found)' };
+  const result = await ifInstalled(run(['lxc-start', '--version'])).catch((error: unknown) => ({
+    exitCode: 1,
+    stdout: '',
+    stderr: messageOf(error),
+  }));
+  if (result === undefined) return { version: '', reason: 'LXC is not installed (lxc-start not found)' };
+  if (result.exitCode !== 0) return { version: '', reason: `lxc-start does not work: ${result.stderr.trim()}` };
   const version = result.stdout.trim();
   const reason = Number.parseInt(version, 10) >= 5 ? '' : `LXC ${version} is too old: 5.0 or newer is needed`;
   return { version, reason };

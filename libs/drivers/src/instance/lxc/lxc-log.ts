@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { ifPresent } from '../../host/if-present.js';
 
 /** How much of the end of a log is searched for errors, in bytes. */
 const LOG_TAIL_BYTES = 256 * 1024;
@@ -24,9 +25,6 @@ export function toolErrorsIn(stderr: string): string[] {
 
 /** @returns the end of a log as text; empty when there is none. */
 export async function readLog(path: string): Promise<string> {
-  const log = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return '';
-    throw error;
-  });
+  const log = (await ifPresent(readFile(path, 'utf8'))) ?? '';
   return log.slice(-LOG_TAIL_BYTES);
 }

@@ -1,6 +1,7 @@
 import { chmod, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
 import type { InstanceSpec } from '../driver.js';
 import { startCommands } from '../nics/host-interface.js';
@@ -57,10 +58,11 @@ const START_WAIT_MS = 60_000;
 
 /**
  * Another daemon on this machine that has an instance of the same name and ends it removes the control group that LXC has just
- * made for ours: LXC knows them by name alone. So often it is tried again.
+ * made for ours: LXC knows them by name alone. So often it is tried again. The kernel says ENOENT if the group was gone before
+ * LXC opened its file, and ENODEV if it went after that.
  */
 const TRIES_MAX = 5;
-const GROUP_TAKEN_AWAY = /No such file or directory - Failed to enter cgroup/;
+const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter cgroup/;
 
 /**
  * Writes what a start needs and starts the container. Returns when its init process runs.
@@ -131,14 +133,10 @@ async function prepareFiles(paths: LxcPaths, spec: InstanceSpec): Promise<Instan
     rm(files.startLog, { force: true }),
     rm(files.consoleLogFile, { force: true }),
     rm(`${files.consoleLogFile}.1`, { force: true }),
-    rename(files.logFile, `${files.logFile}.old`).catch(ignoreMissing),
+    ifPresent(rename(files.logFile, `${files.logFile}.old`)),
     profile === undefined || files.seccompProfile === undefined ? undefined : writeFile(files.seccompProfile, profile, { mode: 0o600 }),
     // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
     chmod(spec.volumePath, 0o100),
   ]);
   return profile === undefined ? { ...files, seccompProfile: undefined } : files;
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
 }

@@ -19,6 +19,7 @@ import {
   writeGroup,
   type ContainerGroups,
 } from '../../host/cgroup.js';
+import { ifPresent, isPresent } from '../../host/if-present.js';
 import { isRunning, signalProcess, type ProcessIdentity } from '../../host/detached.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/idmapped-mounts.js';
 import { loadKernelModules } from '../../host/kernel.js';
@@ -56,6 +57,7 @@ import { ALLOWED_DEVICES, nodeRules } from './lxc-config.js';
 import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
 import { mountsAtStart } from './mount-target.js';
+import { withReachableSources } from './reachable-sources.js';
 import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/ovn-ports.js';
 import { MadeSources } from './made-sources.js';
@@ -162,15 +164,16 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
       await this.hostSide(spec).prepare(spec.nics);
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
       for (const nic of spec.nics) await bindPort(nic);
-      for (const mount of spec.mounts) await this.sources.make(mount);
-      const resolved = { ...spec, mounts: mountsAtStart(spec.rootfsPath, spec.mounts) };
+      const mounts = await withReachableSources(spec, this.paths.devicesDir);
+      for (const mount of mounts) await this.sources.make(mount);
+      const resolved = { ...spec, mounts: mountsAtStart(spec.rootfsPath, mounts) };
       await startContainer(this.paths, facts, resolved, cpus === undefined ? undefined : formatCpuset(cpus));
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
       const container = await this.adopt(spec, record);
-      for (const mount of spec.mounts) await this.sources.mounted(mount);
+      for (const mount of mounts) await this.sources.mounted(mount);
       await this.hostSide(spec).started(spec.nics, record.init.pid);
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
@@ -184,6 +187,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   /** LXC says of a file system that cannot map owners only that an argument is invalid. */
   private async plainReason(spec: InstanceSpec, error: unknown): Promise<unknown> {
     if (spec.privileged) return error;
+    // A best-effort probe: if it fails, the error of the start is reported as it is.
     const fileSystem = await withoutIdmappedMounts(this.paths.sidecarPath, spec.rootfsPath).catch(() => undefined);
     if (fileSystem === undefined) return error;
     return new Fault('invalid', `Unprivileged containers cannot run here: ${idmappedMountsAdvice(fileSystem)}`, {}, { cause: error });
@@ -275,8 +279,8 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     const host = await readHostFigures(memoryBytes, onlineCpus.length);
     const measured = await Promise.all(
       instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
-        const container = await this.require(instance.spec).catch(() => undefined);
-        if (container === undefined) return undefined;
+        const container = await this.find(instance.spec);
+        if (container === undefined || !isRunning(container.record.init)) return undefined;
         const paths = new Map([...figureFiles(cgroups, container.groups), ...measuredFiles(cgroups, container.groups)]);
         const look = await this.agent.look(container.record.init, [...paths.values()]);
         if (look === undefined) return undefined;
@@ -363,7 +367,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
 
   async logFiles({ key }: Ref): Promise<ReadonlyMap<string, string>> {
     const dir = join(this.paths.logDir, key);
-    const names = await readdir(dir).catch(() => []);
+    const names = (await ifPresent(readdir(dir))) ?? [];
     return new Map(names.map((name) => [name, join(dir, name)]));
   }
 
@@ -423,7 +427,11 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
 
   /** Of a process that is gone already: none. */
   private async groupsOf({ pid }: ProcessIdentity): Promise<ContainerGroups> {
-    return containerGroups(this.host().cgroups, await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => ''));
+    const text = await ifPresent(readFile(`/proc/${pid}/cgroup`, 'utf8')).catch((error: NodeJS.ErrnoException) => {
+      // It ended between the opening and the reading.
+      if (error.code !== 'ESRCH') throw error;
+    });
+    return containerGroups(this.host().cgroups, text ?? '');
   }
 
   private onStopping(key: string, target: StopTarget): void {
@@ -435,7 +443,8 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     for (const helper of container.helpers) helper.kill('SIGKILL');
     await this.cleanUpAfterMonitor(container);
     if (this.running.get(container.key) === container) this.running.delete(container.key);
-    const isFenced = await exists(join(this.paths.runDir, container.key, 'fenced'));
+    // The end must be reported in any case. In doubt it counts as fenced, which leaves the decision to the cluster.
+    const isFenced = await isPresent(join(this.paths.runDir, container.key, 'fenced')).catch(() => true);
     if (!container.silent)
       this.events?.stopped({ key: container.key, id: container.id }, isFenced ? 'fenced' : (container.target ?? 'stop'));
   }
@@ -568,12 +577,6 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
 
 /** For the few files of an instance; @throws what keeps it from being told. */
 const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
-
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
 
 /** In the words of the contract. */
 const notRunning = (cause?: unknown): Fault => new Fault('invalid', 'Instance is not running', {}, { cause });

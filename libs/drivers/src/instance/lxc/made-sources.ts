@@ -2,6 +2,7 @@ import { lstatSync } from 'node:fs';
 import { chmod, chown, lstat, mkdir, readdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
 import { unmountBelow } from '../../host/mount.js';
 import { run, runOk } from '../../host/process.js';
@@ -24,7 +25,7 @@ export class MadeSources {
     if (made.kind === 'filesystem') await mkdir(source, { recursive: true });
     const result = await run(
       made.kind === 'part'
-        ? [this.sidecarPath, 'stage', made.directory, made.path, source]
+        ? [this.sidecarPath, 'stage', made.directory, made.path, source, ...(made.withMounts === true ? ['recursive'] : [])]
         : ['mount', '-o', made.readonly ? 'ro' : 'rw', made.blockDevice, source],
     );
     if (result.exitCode === 0) return;
@@ -62,7 +63,7 @@ export class MadeSources {
       const path = join(directory, name);
       await ((await lstat(path)).isDirectory() ? rmdir(path) : rm(path, { force: true }));
     }
-    await rmdir(directory).catch(ignoreMissing);
+    await ifPresent(rmdir(directory));
   }
 }
 
@@ -91,17 +92,9 @@ async function nodeAt(path: string): Promise<DeviceNode | undefined> {
 
 async function unstage(path: string): Promise<void> {
   await unmountBelow(path);
-  const found = await lstat(path).catch(() => undefined);
+  const found = await ifPresent(lstat(path));
   if (found === undefined) return;
   await (found.isDirectory() ? rmdir(path) : rm(path));
 }
 
-const namesIn = (directory: string): Promise<string[]> =>
-  readdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return [];
-    throw error;
-  });
-
-function ignoreMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
-}
+const namesIn = async (directory: string): Promise<string[]> => (await ifPresent(readdir(directory))) ?? [];

@@ -41,7 +41,12 @@ describe('targets of mounts', () => {
   });
 
   test('what another mount covers does not count', () => {
-    const mounts = ['/lib', '/lib/far/x'].map((target) => ({ device: 'd', target })) as MountSpec[];
+    const mounts = ['/lib', '/lib/far/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
     expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
+  });
+
+  test('a link in an earlier mount is followed inside the instance', () => {
+    const mounts = ['/data', '/data/run/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
+    expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/data', '/run/x']);
   });
 });

@@ -1,22 +1,25 @@
 import { readlinkSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
+import { isMissing } from '../../host/if-present.js';
 import type { MountSpec } from '../driver.js';
 
 /** As many as the kernel follows. */
 const LINKS_MAX = 40;
 
+interface Cover {
+  readonly target: string;
+  /** Where the host sees its content. Undefined: it is empty. */
+  readonly source?: string;
+}
+
 /**
  * Where a mount's target leads to inside the instance, without links. LXC refuses targets with a link in them when an instance
  * starts; a running one has to agree with it. Links never lead out of `root`.
  * @param root Its root file system as the host sees it.
- * @param covered Paths inside that other mounts cover, so that what `root` has there does not count.
+ * @param covers Earlier mounts, with resolved targets. Below these, their content counts instead of that of `root`.
  * @throws Fault `invalid` when it leads to the root itself, or nowhere.
  */
-export function mountTarget(
-  root: string,
-  { device, target }: Pick<MountSpec, 'device' | 'target'>,
-  covered: readonly string[] = [],
-): string {
+export function mountTarget(root: string, { device, target }: Pick<MountSpec, 'device' | 'target'>, covers: readonly Cover[] = []): string {
   const ahead = target.split('/').reverse();
   let path = '';
   let links = 0;
@@ -26,8 +29,8 @@ export function mountTarget(
       path = path.slice(0, Math.max(0, path.lastIndexOf('/')));
       continue;
     }
-    const isCovered = covered.some((other) => path === other || path.startsWith(`${other}/`));
-    const link = isCovered ? undefined : linkAt(`${root}${path}/${name}`);
+    const cover = covers.findLast((other) => path === other.target || path.startsWith(`${other.target}/`)) ?? { target: '', source: root };
+    const link = cover.source === undefined ? undefined : linkAt(`${cover.source}${path.slice(cover.target.length)}/${name}`);
     if (link === undefined) {
       path += `/${name}`;
       continue;
@@ -43,10 +46,11 @@ export function mountTarget(
 
 /** Mounts with the targets that they have when an instance starts. */
 export function mountsAtStart(root: string, mounts: readonly MountSpec[]): MountSpec[] {
-  const covered: string[] = [];
+  // LXC mounts a new file system there.
+  const covers: Cover[] = [{ target: '/dev' }];
   return mounts.map((mount) => {
-    const target = mountTarget(root, mount, covered);
-    if (mount.shadowed !== true) covered.push(target);
+    const target = mountTarget(root, mount, covers);
+    if (mount.shadowed !== true) covers.push({ target, source: mount.source });
     return { ...mount, target };
   });
 }
@@ -56,7 +60,7 @@ function linkAt(path: string): string | undefined {
   try {
     return readlinkSync(path);
   } catch (error) {
-    if (['EINVAL', 'ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'EINVAL') return undefined;
     throw error;
   }
 }

@@ -123,6 +123,7 @@ export class SidecarAgent {
     this.failQuestions();
     const restart = (): void => {
       if (this.closed) return;
+      // Until it is back, every question to it fails and reports that.
       this.open().catch(() => setTimeout(restart, RESTART_PAUSE_MS).unref());
     };
     setTimeout(restart, performance.now() - openedAt < RESTART_PAUSE_MS ? RESTART_PAUSE_MS : 0).unref();

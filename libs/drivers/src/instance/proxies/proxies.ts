@@ -1,6 +1,7 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { leaveService } from '../../host/cgroup.js';
 import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/detached.js';
 import { run } from '../../host/process.js';
@@ -65,16 +66,13 @@ export class Proxies {
 
   private async present(key: string): Promise<Present[]> {
     const dir = join(this.paths.runDir, key);
-    const names = await readdir(dir).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return [];
-      throw error;
-    });
+    const names = (await ifPresent(readdir(dir))) ?? [];
     const found: Present[] = [];
     for (const record of names) {
       const [, kind, name = ''] = /^(proxy|nat)\.(.+)$/.exec(record) ?? [];
       if (kind === undefined) continue;
       // A relay removes its record when it ends, which may be now.
-      const text = await readFile(join(dir, record), 'utf8').catch(() => undefined);
+      const text = await ifPresent(readFile(join(dir, record), 'utf8'));
       if (text === undefined) continue;
       const device = decodeURIComponent(name);
       if (kind === 'nat') found.push({ kind: 'nat', device, does: text, process: undefined });
@@ -102,7 +100,8 @@ export class Proxies {
     await mkdir(join(this.paths.logDir, key), { recursive: true, mode: 0o700 });
     const result = await run([this.paths.sidecarPath, ...this.relayArguments(key, init, proxy)]);
     if (result.exitCode === 0) {
-      const { process } = relayOf(await readFile(join(this.paths.runDir, key, recordName(proxy)), 'utf8').catch(() => ''));
+      // It may have ended already.
+      const { process } = relayOf((await ifPresent(readFile(join(this.paths.runDir, key, recordName(proxy)), 'utf8'))) ?? '');
       if (process !== undefined) leaveService(process.pid);
       return;
     }

@@ -3,6 +3,7 @@ import { copyFile, lstat, readlink, rename, rm, stat, symlink } from 'node:fs/pr
 import { basename, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent, isPresent } from '../../host/if-present.js';
 import type { InstanceSpec } from '../driver.js';
 import { bringsFirmware, rawArguments } from './raw-options.js';
 
@@ -46,14 +47,8 @@ const BIOS = ['/usr/share/seabios/bios-256k.bin', '/usr/share/qemu/bios-256k.bin
 /** In the instance's volume: a link to its settings, whose name says to which firmware they belong. */
 export const NVRAM = 'qemu.nvram';
 
-const exists = (path: string): Promise<boolean> =>
-  stat(path).then(
-    () => true,
-    () => false,
-  );
-
 async function firstThatExists<T>(candidates: readonly T[], filesOf: (candidate: T) => readonly string[]): Promise<T | undefined> {
-  for (const candidate of candidates) if ((await Promise.all(filesOf(candidate).map(exists))).every(Boolean)) return candidate;
+  for (const candidate of candidates) if ((await Promise.all(filesOf(candidate).map(isPresent))).every(Boolean)) return candidate;
   return undefined;
 }
 
@@ -84,12 +79,12 @@ export async function prepareFirmware(spec: Pick<InstanceSpec, 'architecture' | 
   }
   const pairs = PAIRS[architecture]?.[isSecure ? 'secure' : 'plain'] ?? [];
   const link = join(volumePath, NVRAM);
-  const present = await readlink(link).catch(() => undefined);
+  const present = (await ifPresent(lstat(link)))?.isSymbolicLink() === true ? await readlink(link) : undefined;
   const known = pairs.find(({ settings }) => present !== undefined && basename(settings) === basename(present));
   const kept = join(volumePath, basename(known?.settings ?? ''));
   // A volume that came from elsewhere may hold links: QEMU opens what it finds with the rights of root.
-  const isPlain = known !== undefined && (await lstat(kept).catch(() => undefined))?.isFile() === true;
-  if (isPlain && (await exists(known.code))) return { kind: 'uefi', code: known.code, nvram: kept };
+  const isPlain = known !== undefined && (await ifPresent(lstat(kept)))?.isFile() === true;
+  if (isPlain && (await isPresent(known.code))) return { kind: 'uefi', code: known.code, nvram: kept };
   const isOfOtherBuild = known === undefined && !isOfOtherMode(architecture, isSecure, present);
   const left = isOfOtherBuild ? await settingsOfOtherBuild(volumePath, present, pairs) : undefined;
   const chosen = await firstThatExists(left === undefined ? pairs : [left.pair], ({ code, settings }) => [code, settings]);
@@ -123,10 +118,10 @@ async function settingsOfOtherBuild(
   pairs: readonly Pair[],
 ): Promise<{ readonly path: string; readonly pair: Pair } | undefined> {
   const path = join(volumePath, basename(linked ?? NVRAM));
-  const found = await lstat(path).catch(() => undefined);
+  const found = await ifPresent(lstat(path));
   if (found?.isFile() !== true) return undefined;
   for (const one of pairs)
-    if ((await exists(one.code)) && (await exists(one.settings)) && (await stat(one.settings)).size === found.size)
+    if ((await isPresent(one.code)) && (await isPresent(one.settings)) && (await stat(one.settings)).size === found.size)
       return { path, pair: one };
   return undefined;
 }

@@ -66,6 +66,7 @@ export class KnownMachines {
     try {
       return await this.adopt(ref, process, this.foundWaitMs);
     } catch {
+      // It has ended, or it is reported as unresponsive and asked again.
       const stillRuns = await this.processOf(ref);
       if (stillRuns !== undefined) this.unresponsive.add(ref.key);
       return stillRuns;

@@ -40,6 +40,7 @@ export async function sendState(
     const pass = event === 'MIGRATION_PASS' ? Number(data['pass']) : 0;
     if (pass <= PATIENT_PASSES) return;
     const limit = Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** (pass - PATIENT_PASSES));
+    // Best effort: the next pass tries again, and a lost monitor fails the migration itself.
     monitor.run('migrate-set-parameters', { 'downtime-limit': limit }).catch(() => undefined);
   });
   const { own, other } = await socketPair(folder);

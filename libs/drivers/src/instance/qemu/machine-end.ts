@@ -24,7 +24,7 @@ export async function endProcess(process: ProcessIdentity): Promise<void> {
 
 /** A daemon that died right after it started QEMU has not recorded it. Its guest has never run, but it locks the disks. */
 export async function endUnrecorded(folder: string): Promise<void> {
-  // Usually nothing listens there.
+  // A best-effort probe: usually nothing listens there. A QEMU that is missed makes the next start fail on its disk locks.
   const socket = await connectToSocket(folder, SOCKETS.monitor).catch(() => undefined);
   if (socket === undefined) return;
   const process = inspectProcess(credentialsOfPeer(socket)?.pid ?? 0);

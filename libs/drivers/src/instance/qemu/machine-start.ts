@@ -1,6 +1,7 @@
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { inspectProcess, type ProcessIdentity, startDetached } from '../../host/detached.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec } from '../driver.js';
@@ -125,7 +126,7 @@ export async function prepareFolders(paths: QemuPaths, spec: InstanceSpec): Prom
     spec.leaseEpoch === undefined
       ? rm(join(files.folder, 'leased'), { force: true })
       : writeFile(join(files.folder, 'leased'), spec.leaseEpoch),
-    rename(files.log, `${files.log}.old`).catch(ignoreMissing),
+    ifPresent(rename(files.log, `${files.log}.old`)),
   ]);
 }
 
@@ -151,8 +152,4 @@ async function discOf(
 ): Promise<string | undefined> {
   if ('path' in disk.source) return undefined;
   return makeDisc(disk.source.made, { spec, runFolder: files.folder, agentFolder });
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
 }

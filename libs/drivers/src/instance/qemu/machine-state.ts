@@ -45,6 +45,7 @@ export const cpuNanoseconds = (stat: string): number => Math.round(cpuSeconds(st
 
 /** Seen from the guest: what its host side received it has sent. */
 async function networkOf({ hostName, hwaddr }: NicSpec): Promise<InstanceStateNetwork> {
+  // Best effort: sysfs answers ENOENT, ENODEV or EINVAL for an interface that is being removed.
   const read = async (file: string): Promise<string> =>
     hostName === '' ? '' : (await readFile(`/sys/class/net/${hostName}/${file}`, 'utf8').catch(() => '')).trim();
   const count = async (file: string): Promise<number> => Number(await read(`statistics/${file}`));

@@ -3,6 +3,7 @@ import { lstat, mkdir, rename, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifInstalled } from '../../host/if-present.js';
 import { libc } from '../../host/libc.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
 import { NOBODY, run } from '../../host/process.js';
@@ -46,7 +47,7 @@ export async function serveTpm(
   const [device, second] = tpms;
   if (device === undefined) return undefined;
   if (second !== undefined) throw new Fault('invalid', `A virtual machine has one TPM: remove device "${second}"`);
-  if ((await run(['swtpm', '--version']).catch(() => undefined)) === undefined)
+  if ((await ifInstalled(run(['swtpm', '--version']))) === undefined)
     throw new Fault('invalid', `Device "${device}" needs swtpm: install the package "swtpm"`);
   const kept = folderOf(volumePath, device);
   await rm(arriving(kept), { recursive: true, force: true });

@@ -1,6 +1,7 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifInstalled } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
 import type { InstanceSpec } from '../driver.js';
 
@@ -50,7 +51,7 @@ export function seedOf({ name, config }: Pick<InstanceSpec, 'name' | 'config'>):
 
 async function writeDisc(label: string, folder: string, disc: string): Promise<void> {
   for (const program of PROGRAMS) {
-    const result = await run([...program, '-quiet', '-joliet', '-rock', '-volid', label, '-output', disc, folder]).catch(() => undefined);
+    const result = await ifInstalled(run([...program, '-quiet', '-joliet', '-rock', '-volid', label, '-output', disc, folder]));
     // Not installed: the next.
     if (result === undefined) continue;
     if (result.exitCode === 0) return;

@@ -3,6 +3,7 @@ import { chown, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ResourcesGpuCard } from '@incus/api/resources.js';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { findGpuCards, longAddress } from '../../host/devices/gpu-cards.js';
 import { type PciFunction, PciFunctions, type PciKernel } from '../../host/devices/pci-functions.js';
 import { readNote, writeNote } from '../../host/note-file.js';
@@ -79,7 +80,7 @@ export class PassedFunctions {
         await this.functions.giveBack(one);
         if (one.settings !== undefined) await this.cards.restore(one.settings);
         // There still is one where the function was set aside for virtual machines.
-        await chown(await this.groupFile(one.address), 0, 0).catch(ignoreMissing);
+        await ifPresent(chown(await this.groupFile(one.address), 0, 0));
       }
     }
     await this.note(taken.filter((one) => !isOver(one)));
@@ -168,10 +169,6 @@ export class PassedFunctions {
     if (taken.length === 0) await rm(file, { force: true });
     else await writeNote(file, taken);
   }
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
 }
 
 async function takenBy(file: string): Promise<Taken[]> {

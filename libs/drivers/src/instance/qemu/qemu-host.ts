@@ -36,6 +36,7 @@ const OLDEST = 7.2;
 /** Of an emulated processor. */
 const ADDRESS_BITS = 40;
 
+/** A best-effort probe: whatever keeps the daemon from opening the device, VMs run without it. */
 const isUsable = (path: string): Promise<boolean> =>
   access(path, constants.R_OK | constants.W_OK).then(
     () => true,
@@ -53,6 +54,7 @@ export async function lookAtQemu(): Promise<QemuHost> {
   const program = `qemu-system-${architecture}`;
   const cpuInfo = await readFile('/proc/cpuinfo', 'utf8');
   const [said, spice, firmware, kvm, hasVhostNet, online] = await Promise.all([
+    // Best-effort probes: a QEMU that cannot run is reported as missing, and the daemon starts without VMs.
     run([program, '--version']).catch(() => undefined),
     run([program, '-spice', 'help']).catch(() => undefined),
     missingFirmware(architecture),

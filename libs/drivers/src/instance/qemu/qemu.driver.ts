@@ -1,5 +1,5 @@
 import { closeSync } from 'node:fs';
-import { access, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
@@ -7,6 +7,7 @@ import { isTrueOrEmpty } from '@incus/api/go-text.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
+import { ifPresent, isPresent } from '../../host/if-present.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import { AGENT_TEMPLATES } from '../../image/templates.js';
@@ -229,7 +230,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   /** Whether the instance may run at another member as well: who settles the move decides. */
   private isMoving({ key }: Pick<Ref, 'key'>): Promise<boolean> {
-    return exists(join(this.paths.runDir, key, MOVING));
+    return isPresent(join(this.paths.runDir, key, MOVING));
   }
 
   /** @param accept For a machine that comes from another member: it stands still in the end. */
@@ -255,7 +256,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       if (machine === undefined) throw await failure();
       if (saved === undefined) machine.isNew();
       // The agent applies templates at every boot, and reboots after those of cloud-init.
-      machine.needsNewProcess = saved !== undefined || (await exists(join(spec.volumePath, AGENT_TEMPLATES)));
+      machine.needsNewProcess = saved !== undefined || (await isPresent(join(spec.volumePath, AGENT_TEMPLATES)));
       await stages.run('early', machine.monitor, argv);
       await setFirstLimits(machine, spec, host);
       await this.proxies.follow(spec.key, process, spec.proxies);
@@ -452,7 +453,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     const measured = await Promise.all(
       instances.map(async (instance) => {
-        // One that ended meanwhile has none.
+        // Best effort: a VM that has ended or hangs has no metrics, and must not cost the others theirs.
         const figures = await this.figuresOf(instance).catch(() => undefined);
         return [instance.spec.id, figures] as const;
       }),
@@ -462,7 +463,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   async logFiles({ key }: Ref): Promise<ReadonlyMap<string, string>> {
     const { logs } = filesOf(this.paths, key);
-    const names = await readdir(logs).catch(() => []);
+    const names = (await ifPresent(readdir(logs))) ?? [];
     return new Map(names.map((name) => [name, join(logs, name)]));
   }
 
@@ -474,6 +475,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   private async figuresOf({ spec, handle }: MeasuredInstance): Promise<InstanceFigures> {
     const machine = await this.machines.require(spec);
     const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.links.isUp(machine, spec));
+    // Best effort: without an answer from the guest, the host's figures are used.
     const told = asksAgent ? await this.agents?.figures(spec).catch(() => undefined) : undefined;
     return told ?? hostFigures(machine.monitor, await this.seen(machine, spec, handle));
   }
@@ -543,9 +545,3 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     }
   }
 }
-
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );

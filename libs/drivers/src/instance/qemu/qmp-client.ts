@@ -143,6 +143,7 @@ export class QmpClient {
     try {
       message = JSON.parse(line) as Message;
     } catch {
+      // Not QMP. Closing fails every open question.
       this.stream.destroy();
       return;
     }

@@ -185,7 +185,7 @@ export class RunningMachine {
     if (event === 'STOP' || event === 'RESUME' || event === SILENCE) void this.health.look();
     if (event !== 'RESET') return;
     this.news.reset();
-    // What it said before that is over.
+    // What it said before that is over. Best effort: the health check reports a monitor that does not answer.
     void this.readAgentPort()
       .then(() => this.isNew())
       .catch(() => undefined);

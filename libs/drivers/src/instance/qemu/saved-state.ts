@@ -145,6 +145,7 @@ async function migrated(
   beforeLast: () => Promise<void> = async () => undefined,
 ): Promise<void> {
   await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'events', state: true }] });
+  // Best effort: the caller reports the failure that led to it.
   const cancel = (): void => void monitor.run('migrate_cancel').catch(() => undefined);
   let stopListening = (): void => undefined;
   const ended = new Promise<string>((resolve, reject) => {

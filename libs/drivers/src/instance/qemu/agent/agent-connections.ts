@@ -2,7 +2,7 @@ import { Agent, type ClientRequestArgs } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
-import { Fault, messageOf } from '@incus/base/fault.js';
+import { EVERYDAY, Fault, messageOf } from '@incus/base/fault.js';
 import type { AgentIdentity } from './agent-identity.js';
 
 /** Connections without use are closed after this time, in milliseconds. */
@@ -15,7 +15,7 @@ const SPARES = 4;
 const LISTENERS_MAX = 20;
 
 /** In the words of the contract. */
-export const agentIsOffline = (cause?: unknown): Fault => new Fault('internal', "VM agent isn't currently running", {}, { cause });
+export const agentIsOffline = (cause?: unknown): Fault => new Fault('internal', "VM agent isn't currently running", EVERYDAY, { cause });
 
 /**
  * Connections to one agent, as Node's HTTP client uses them. A handshake costs the guest up to a second, so connections are kept,

@@ -1,6 +1,7 @@
 import { lstat, mkdir, rm, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
+import { ifPresent, isPresent } from '../../../host/if-present.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { NOBODY } from '../../../host/process.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
@@ -79,19 +80,15 @@ export async function writeConnection(spec: InstanceSpec): Promise<object | unde
 /** @returns Undefined when this server has none: guests run without it, or with the one that they got elsewhere. */
 async function findAgent(agentPath: string, architecture: string): Promise<string | undefined> {
   const path = agentPath === '' ? PACKAGED : join(agentPath, `incus-agent.linux.${architecture}`);
-  return await stat(path).then(
-    () => path,
-    () => undefined,
-  );
+  return (await isPresent(path)) ? path : undefined;
 }
 
-/** What keeps a guest from having the agent, in words for the user; empty when it was handed over. */
+/** The next step for a user whose guest has no running agent. */
 export async function whyNoAgent({ volumePath }: Pick<InstanceSpec, 'volumePath'>): Promise<string> {
-  const wasHandedOver = await lstat(join(volumePath, 'config', 'incus-agent')).then(
-    () => true,
-    () => false,
-  );
-  return wasHandedOver ? '' : 'This server had none for it. Install the package "incus-agent" and restart the instance';
+  const wasHandedOver = (await ifPresent(lstat(join(volumePath, 'config', 'incus-agent')))) !== undefined;
+  return wasHandedOver
+    ? 'Wait until the guest has booted, or use "incus console" to start incus-agent in it'
+    : 'This server had none for it. Install the package "incus-agent" and restart the instance';
 }
 
 /** Made after the package was installed, with its size. Writing it at each start would fill snapshots. */

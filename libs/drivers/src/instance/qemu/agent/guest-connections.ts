@@ -32,6 +32,7 @@ export async function takeGuests(folder: string, admission: Admission): Promise<
     socket.once('close', () => open.delete(socket));
     socket.on('error', () => socket.destroy());
     socket.setTimeout(HELLO_MS, () => socket.destroy());
+    // Any guest can connect and send anything: a failed handshake only ends its connection.
     void admit(socket, admission).catch(() => socket.destroy());
   });
   await new Promise<void>((resolve, reject) => {

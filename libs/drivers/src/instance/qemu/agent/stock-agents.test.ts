@@ -12,6 +12,7 @@ import { type AgentIdentity, type CertificateMaker, readOrMakeIdentity } from '.
 import { FakeAgent } from './fake-agent.js';
 import { StockAgents } from './stock-agents.js';
 import { guestCid } from './vsock.js';
+import { isEveryday } from '@incus/base/fault.js';
 
 const makeCertificate: CertificateMaker = (name) =>
   selfSignedCertificate({ commonName: name, dnsNames: [name], usage: 'both', curve: 'prime256v1' });
@@ -114,6 +115,7 @@ test('files are a stream, from its first byte on', async () => {
 test('without an agent the message says what is missing', async () => {
   expect(await agents.isReady(spec)).toBe(false);
   await expect(agents.state(spec)).rejects.toThrow("VM agent isn't currently running");
+  expect(await agents.state(spec).catch(isEveryday)).toBe(true);
   await expect(agents.exec(spec, { ...REQUEST, command: ['true'] })).rejects.toThrow(
     'VM agent isn\'t currently running. This server had none for it. Install the package "incus-agent" and restart the instance',
   );
@@ -220,7 +222,7 @@ test('the agent is copied when it has changed, and missed when there is none', a
   expect(await whyNoAgent(spec)).toContain('incus-agent');
   writeFileSync(join(folder, 'incus-agent.linux.x86_64'), 'program');
   await writeAgentFolder(spec, content);
-  expect(await whyNoAgent(spec)).toBe('');
+  expect(await whyNoAgent(spec)).toContain('Wait until the guest has booted');
   const copy = join(path, 'incus-agent');
   const { ino, mode } = statSync(copy);
   expect(mode & 0o777).toBe(0o700);

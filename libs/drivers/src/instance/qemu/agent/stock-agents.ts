@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { z } from 'zod';
-import { Fault } from '@incus/base/fault.js';
+import { EVERYDAY, Fault } from '@incus/base/fault.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
@@ -96,8 +96,7 @@ export class StockAgents implements GuestAgents {
 
   /** As far as the host knows. */
   async whyOffline(spec: InstanceSpec, cause?: unknown): Promise<Fault> {
-    const reason = await whyNoAgent(spec);
-    return reason === '' ? agentIsOffline(cause) : new Fault('internal', `${agentIsOffline().message}. ${reason}`, {}, { cause });
+    return new Fault('internal', `${agentIsOffline().message}. ${await whyNoAgent(spec)}`, EVERYDAY, { cause });
   }
 
   async exec(spec: InstanceSpec, request: ExecRequest): Promise<ExecSession> {

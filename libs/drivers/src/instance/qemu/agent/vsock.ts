@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { access, constants, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../../host/if-present.js';
 import { leaveService } from '../../../host/cgroup.js';
 import { type ProcessIdentity, signalProcess } from '../../../host/detached.js';
 import { run } from '../../../host/process.js';
@@ -23,6 +24,7 @@ const RECORD = 'agent-vsock.pid';
 
 const CHARDEV = { backend: 'socket', id: 'qemu_vsock-chardev', path: QEMU_SOCKET } as const;
 
+/** A best-effort probe: whatever keeps the daemon from opening the device, the helper takes its place. */
 export const hasKernelVsock = (): Promise<boolean> =>
   access('/dev/vhost-vsock', constants.R_OK | constants.W_OK).then(
     () => true,
@@ -70,10 +72,7 @@ export async function endVsock(paths: Pick<VsockPaths, 'runDir'>, key: string): 
 }
 
 async function recorded({ runDir }: Pick<VsockPaths, 'runDir'>, key: string): Promise<ProcessIdentity | undefined> {
-  const text = await readFile(join(runDir, key, RECORD), 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return '';
-    throw error;
-  });
+  const text = (await ifPresent(readFile(join(runDir, key, RECORD), 'utf8'))) ?? '';
   const [, pid, startTicks] = /^(\d+) (\d+)\n$/.exec(text) ?? [];
   return pid === undefined || startTicks === undefined ? undefined : { pid: Number(pid), startTicks };
 }

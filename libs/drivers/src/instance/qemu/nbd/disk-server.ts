@@ -56,6 +56,7 @@ async function serveIn(folder: string, path: string, isWritable: boolean): Promi
 /** The server listens before it opens the disk: only its greeting, which is left unread, shows that it works. */
 async function greeted(folder: string, signal: AbortSignal): Promise<Socket> {
   for (; ; await pause(POLL_MS, undefined, { signal })) {
+    // It does not listen yet. The caller reports its exit or the timeout.
     const socket = await connectToSocket(folder, SOCKET).catch(() => undefined);
     if (socket === undefined) continue;
     socket.on('error', () => socket.destroy());

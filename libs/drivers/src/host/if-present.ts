@@ -1,0 +1,32 @@
+/** The one place that decides which errors mean that a file is missing. Every other error, such as EIO or EACCES, is reported. */
+
+import { access } from 'node:fs/promises';
+
+/** Whether the error says that a file, or a directory on the way to it, does not exist. */
+export function isMissing(error: unknown): boolean {
+  const { code } = (error ?? {}) as NodeJS.ErrnoException;
+  return code === 'ENOENT' || code === 'ENOTDIR';
+}
+
+/** The result of a call on a file; undefined if the file is missing. */
+export async function ifPresent<T>(found: Promise<T>): Promise<T | undefined> {
+  try {
+    return await found;
+  } catch (error) {
+    if (isMissing(error)) return undefined;
+    throw error;
+  }
+}
+
+/** The result of running a program; undefined if it is not installed. A timeout and every other failure are reported. */
+export async function ifInstalled<T>(ran: Promise<T>): Promise<T | undefined> {
+  try {
+    return await ran;
+  } catch (error) {
+    if (isMissing((error as Error).cause)) return undefined;
+    throw error;
+  }
+}
+
+/** Follows links. */
+export const isPresent = async (path: string): Promise<boolean> => (await ifPresent(access(path).then(() => true))) ?? false;
