@@ -44,6 +44,13 @@ export interface DeviceContext {
    * judged by rules that came later: each can be mended by itself.
    */
   readonly existing?: Readonly<DevicesMap>;
+  /** Devices that this very instance or profile has in the database: the values of their options are not judged again. */
+  readonly stored?: Readonly<DevicesMap>;
+  /**
+   * The devices come from a backup or a different server, which may be older. They are not trusted, and are spared only the rules
+   * that protect nobody else: for a slash in a name, an address that reaches nothing, and a volume without a path.
+   */
+  readonly isArriving?: boolean;
 }
 
 /** As `existing`, for devices that come with an instance from elsewhere: they keep their names, and are new otherwise. */
@@ -162,7 +169,7 @@ interface Subject {
 
 function checkDevice(subject: Subject, context: DeviceContext): void {
   const { name, device } = subject;
-  const isNew = context.existing?.[name] === undefined && subject.own[name] !== undefined;
+  const isNew = context.isArriving !== true && context.existing?.[name] === undefined && subject.own[name] !== undefined;
   const nameError = isNew ? newDeviceNameError(name) : deviceNameError(name);
   if (nameError !== undefined) throw invalid(nameError);
   const kind = kindOrFail(name, device, context);
@@ -233,7 +240,7 @@ function kindError(kind: DeviceKind, subject: Subject, context: DeviceContext): 
     case 'nic-bridged':
       return bridgedError(subject, context) ?? nicError(kind, subject, context);
     case 'disk':
-      return optionError(kind, subject.device, context) ?? diskError(subject, context);
+      return optionError(kind, subject, context) ?? diskError(subject, context);
     case 'nic-macvlan':
     case 'nic-physical':
     case 'nic-sriov':
@@ -241,23 +248,32 @@ function kindError(kind: DeviceKind, subject: Subject, context: DeviceContext): 
     case 'nic-routed':
       return nicError(kind, subject, context);
     case 'nic-ipvlan':
-      return nicError(kind, subject, context) ?? ipvlanError(subject.device);
+      return (
+        nicError(kind, subject, context) ??
+        (isSame(subject.device, context.stored?.[subject.name]) ? undefined : ipvlanError(subject.device))
+      );
     case 'nic-ovn':
       return nicError(kind, subject, context) ?? ovnError(subject, context) ?? promiscuousError(subject.device);
     case 'tpm':
     case 'pci': {
-      const error = optionError(kind, subject.device, context);
+      const error = optionError(kind, subject, context);
       return error && `Failed to validate config: ${error}`;
     }
     default:
-      return optionError(kind, subject.device, context) ?? otherError(kind, subject.device, context);
+      return optionError(kind, subject, context) ?? otherError(kind, subject.device, context);
   }
 }
 
+/** They decide which rules apply to the other options. */
+const KIND_OPTIONS = ['type', 'nictype', 'gputype', 'network'];
+
 /** Unknown options and options with wrong values, in order of names. */
-function optionError(kind: DeviceKind, device: Readonly<ConfigMap>, context: DeviceContext): string | undefined {
+function optionError(kind: DeviceKind, { name, device }: Subject, context: DeviceContext): string | undefined {
   const rules = deviceRules(kind, context.instanceType);
+  const former = context.stored?.[name] ?? {};
+  const stored = KIND_OPTIONS.every((option) => device[option] === former[option]) ? former : {};
   for (const option of Object.keys(rules).sort()) {
+    if (device[option] && device[option] === stored[option]) continue;
     const error = rules[option]?.(device[option] ?? '');
     if (error !== undefined) return `Invalid value for device option ${quote(option)}: ${error}`;
   }
@@ -280,7 +296,9 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
   if (context.instanceType === 'container' && device['io.threads']) return 'IO threads configuration cannot be applied to containers';
   if (device.required && device.optional) return 'Cannot use both "required" and deprecated "optional" properties at the same time';
   if (source === '' && !isRoot) return 'Disk entry is missing the required "source" or "path" property';
-  if (context.instanceType === 'container' && device.pool && !device.path && !isSame(device, context.existing?.[name])) {
+  // The start refuses one that passes here.
+  const isOld = context.isArriving === true || isSame(device, context.existing?.[name]);
+  if (context.instanceType === 'container' && device.pool && !device.path && !isOld) {
     return 'Custom filesystem volumes require a path to be defined';
   }
   if (isRoot && source !== '') return 'Root disk entry may not have a "source" property set';
@@ -322,7 +340,8 @@ const DECIDED_BY_NETWORK: Readonly<Partial<Record<DeviceKind, readonly string[]>
 
 const NEEDS_PARENT: ReadonlySet<DeviceKind> = new Set(['nic-bridged', 'nic-macvlan', 'nic-physical', 'nic-sriov', 'nic-ipvlan']);
 
-function nicError(kind: DeviceKind, { device, nicNames }: Subject, context: DeviceContext): string | undefined {
+function nicError(kind: DeviceKind, subject: Subject, context: DeviceContext): string | undefined {
+  const { device, nicNames } = subject;
   if (device.network) {
     const banned = DECIDED_BY_NETWORK[kind]?.find((option) => device[option]);
     if (banned !== undefined) return `Cannot use ${quote(banned)} property in conjunction with "network" property`;
@@ -332,7 +351,7 @@ function nicError(kind: DeviceKind, { device, nicNames }: Subject, context: Devi
   } else if (kind === 'nic-ovn') {
     return 'Invalid value for device option "network": Required value';
   }
-  const error = optionError(kind, device, context);
+  const error = optionError(kind, subject, context);
   if (error !== undefined) return error;
   if (kind === 'nic-routed') {
     const lonely = ['ipv4', 'ipv6'].find((family) => device[`${family}.routes`] && !device[`${family}.address`]);
@@ -434,9 +453,9 @@ function unmanagedError(device: Readonly<ConfigMap>): string | undefined {
 function deadAddressError(
   { name, device, own }: Subject,
   network: NetworkFacts | undefined,
-  { existing }: DeviceContext,
+  { existing, isArriving }: DeviceContext,
 ): string | undefined {
-  if (own[name] === undefined) return undefined;
+  if (own[name] === undefined || isArriving === true) return undefined;
   for (const key of ['ipv4.address', 'ipv6.address']) {
     const text = device[key] ?? '';
     const address = text === existing?.[name]?.[key] ? undefined : parseIp(text);

@@ -1,5 +1,5 @@
 import type { ConfigMap } from './config-map.js';
-import { parseInteger } from './go-text.js';
+import { isFalse, parseInteger } from './go-text.js';
 import { byteSizeError, parseByteSize } from './units.js';
 
 /** What a disk may transfer in a second. Undefined: as much as the host can. */
@@ -21,9 +21,9 @@ export function diskRatesError(text: string): string | undefined {
   return undefined;
 }
 
-/** @param text Without an error. */
+/** @param text Without an error, or a word such as `off`, which earlier versions stored for no limit. */
 function diskRates(text: string): DiskRates {
-  const items = itemsOf(text);
+  const items = isFalse(text) ? [] : itemsOf(text);
   const operations = items.find((item) => item.endsWith(OPERATIONS));
   const bytes = items.find((item) => !item.endsWith(OPERATIONS));
   return {

@@ -78,5 +78,6 @@ test('volumes that were attached without a path before do not cover the root, an
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', path))).toBe('');
   expect(await started()).toBe('Failed to start device "data": "path" is missing. Set it, or remove the device');
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', { profiles: ['default'] }))).toBe('');
-  expect(await result(slice.ask('POST', '/1.0/instances', { name: 'c3', source: { type: 'copy', source: 'c2' } }))).toContain(PATH);
+  expect(await result(slice.ask('POST', '/1.0/instances', { name: 'c3', source: { type: 'copy', source: 'c2' } }))).toBe('');
+  expect(await result(slice.ask('PUT', '/1.0/instances/c3/state', { action: 'start' }))).toContain('"path" is missing');
 });

@@ -6,6 +6,7 @@ import { type DeviceContext, type NetworkFacts, validateDevices } from '@incus/a
 import type { DeviceKind } from '@incus/api/device-config-keys.js';
 import { quote } from '@incus/api/go-text.js';
 import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/instance-config.js';
+import { changedValues } from '@incus/api/stored-values.js';
 import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { READERS } from '@incus/drivers/documents/readers.js';
 import { canCheckRawConfig, type InstanceType } from '@incus/drivers/instance/driver.js';
@@ -74,10 +75,21 @@ interface Layers {
   readonly expanded: Parts;
 }
 
-/** What an instance or a profile has already. */
-interface Known extends Partial<Parts> {
+/** Values that an earlier version may have accepted, and that the stricter rules of this one must not block. */
+export interface Known {
+  /** Stored values, of the object itself or of its source. They are not judged again. */
+  readonly config?: ConfigMap;
+  /** Devices of the object itself or of its source: they keep their names, their number and their harmless mistakes. */
+  readonly devices?: DevicesMap;
+  /** Devices that the object has now. Their options are not judged again, and their external routes are their own. */
+  readonly held?: DevicesMap;
   /** No device changes. */
   readonly hasSameDevices?: boolean;
+  /**
+   * It comes from a backup, a pool or a different server, and is not trusted. Only the rules that protect nobody else are left out:
+   * the syntax of cloud-init documents, which only the guest reads, and those named by {@link DeviceContext.isArriving}.
+   */
+  readonly isArriving?: boolean;
 }
 
 /** Validates the keys and devices of instances and profiles. `admit` adds what a project allows and what other instances use. */
@@ -96,10 +108,10 @@ export class ConfigChecks {
   }
 
   /** @throws Fault */
-  profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {} }: Known = {}): void {
+  profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {}, held = {} }: Known = {}): void {
     validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
-    refuseUnsupported(parts.config);
-    validateDevices(parts.devices, undefined, { ...this.context('', project), existing });
+    refuseUnsupported(changedValues(parts.config, stored));
+    validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
     this.requireValidAcls(project, parts.devices, existing);
   }
 
@@ -115,14 +127,15 @@ export class ConfigChecks {
     naming('Invalid devices', () => this.devices(type, given, project, known));
   }
 
-  private devices(type: InstanceType, given: Layers, project: string, { devices: existing = {}, hasSameDevices }: Known): void {
+  private devices(type: InstanceType, given: Layers, project: string, known: Known): void {
+    const { devices: existing = {}, held = {}, hasSameDevices, isArriving = false } = known;
     if (hasSameDevices === true) return;
-    validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing });
+    validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing, stored: held, isArriving });
     this.refuseForwarded(given.expanded.devices);
     this.requireValidAcls(project, given.expanded.devices, existing);
     for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
       naming(`Device validation failed for ${quote(device)}`, () =>
-        this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, existing[device])),
+        this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, held[device])),
       );
   }
 
@@ -144,8 +157,9 @@ export class ConfigChecks {
   }
 
   /** What takes time: long documents, and what only a driver can judge, with a program. @throws Fault `invalid` */
-  async raw(config: ConfigMap): Promise<void> {
-    for (const { key, text } of yamlDocuments(config)) {
+  async raw(whole: ConfigMap, known: Pick<Known, 'config' | 'isArriving'> = {}): Promise<void> {
+    const config = changedValues(whole, known.config);
+    for (const { key, text } of known.isArriving === true ? [] : yamlDocuments(config)) {
       const problem = text.length > SHORT_DOCUMENT_MAX ? await readDocument('yamlError', text) : undefined;
       if (problem !== undefined) throw invalid(problem, { key });
     }
@@ -198,11 +212,11 @@ export class ConfigChecks {
   }
 }
 
-function checkConfig(type: InstanceType, given: Layers, { config: stored = {} }: Known): void {
-  validateInstanceConfig(type, given.own.config, { isExpanded: false, yamlError, stored });
+function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, isArriving }: Known): void {
+  validateInstanceConfig(type, given.own.config, { isExpanded: false, stored, ...(isArriving === true ? {} : { yamlError }) });
   // Documents of profiles were checked when they were written.
   validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
-  refuseUnsupported(keysOfType(type, given.expanded.config), type);
+  refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
 }
 
 function naming(wrong: string, check: () => void): void {

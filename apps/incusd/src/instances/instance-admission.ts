@@ -18,8 +18,10 @@ export interface Origin {
   readonly before?: InstanceRecord;
   /** Values that are stored already, and are not validated again. Default: those of `before`. */
   readonly stored?: ConfigMap;
-  /** Devices that it has already, or brings along (`arriving`). Default: those of `before`. */
+  /** Devices that it, or its source, has already. Default: those of `before`. */
   readonly knownDevices?: DevicesMap;
+  /** It comes from a backup, a pool or a different server: see `Known.isArriving`. */
+  readonly isArriving?: boolean;
   /** Volatile keys that the daemon chose. Default: those of `before`. */
   readonly trusted?: ConfigMap;
   /** How many snapshots arrive with it. */
@@ -64,6 +66,8 @@ function validate(checks: Pick<ConfigChecks, 'instance' | 'change'>, after: Judg
   const known = {
     config: origin.stored ?? before?.expandedConfig ?? {},
     devices: origin.knownDevices ?? before?.expandedDevices ?? {},
+    held: before?.expandedDevices ?? {},
+    isArriving: origin.isArriving === true,
     hasSameDevices: before?.project === after.project && isDeepStrictEqual(before.expandedDevices, after.expandedDevices),
   };
   if (origin.isEdit === true) checks.change(after.type, layers, after.project, known);

@@ -33,6 +33,7 @@ import { NicAttachments } from '../networks/nic-attachments.port.js';
 import { BackupFiles, instancePlace } from '../volumes/backups/backup-files.js';
 import { instanceOwner } from '../volumes/owner-key.js';
 import { type InstanceVolume, InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { backupEvent } from '../volumes/backups/backups.js';
 import { BACKUP_EVENTS } from './backups/backup-render.js';
@@ -64,6 +65,7 @@ export class InstanceChangeService implements EphemeralRemover {
     @Inject(BackupFiles) private readonly backups: BackupFiles,
     @NicAttachments private readonly networks: NicAttachments,
     @Inject(GuestEvents) private readonly guests: GuestEvents,
+    @Log private readonly log: Log,
   ) {}
 
   /** What the instance would be with `put`. Checks everything; changes nothing. @throws Fault */
@@ -93,7 +95,7 @@ export class InstanceChangeService implements EphemeralRemover {
   /** @throws Fault for a change that would be refused, before an operation is made. */
   async check(current: InstanceRecord, put: InstancePut): Promise<void> {
     await this.store.read((view) => this.preview(view, current, put));
-    await this.checks.raw(put.config);
+    await this.checks.raw(put.config, { config: current.expandedConfig });
   }
 
   /**
@@ -114,7 +116,7 @@ export class InstanceChangeService implements EphemeralRemover {
         demandReferences(view, caller, current.project, put, current);
         return { before: current, after: this.preview(view, current, put) };
       });
-      await this.checks.raw(after.config);
+      await this.checks.raw(after.config, { config: before.expandedConfig });
       const complete = withCloudInitId(
         before,
         await this.withNames(
@@ -152,26 +154,22 @@ export class InstanceChangeService implements EphemeralRemover {
   }
 
   /**
-   * After one of its profiles changed.
-   *
+   * Applies a changed profile. Must be called inside the instance's turn.
    * @param before What it was with the profile's old content.
-   * @throws Fault when something else is done to it for too long: a shutdown takes as long as its guest wants.
    */
   async followProfile(before: InstanceRecord): Promise<void> {
-    await this.runtime.exclusiveSoon(before.id, 'update', async () => {
-      const current = this.store.readNow((view) => findInstanceById(view, before.id));
-      if (current === undefined) return;
-      const complete = await this.withNames(
-        before,
-        this.store.readNow((view) => withVolatile(view, current)),
-      );
-      const changes = configChanges(current.config, complete.config);
-      if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
-      await this.followLive({ ...before, name: current.name }, complete);
-      await followPorts(this.networks, before, complete);
-      this.guests.changed(before, complete);
-      this.runtime.tellChange(before.id);
-    });
+    const current = this.store.readNow((view) => findInstanceById(view, before.id));
+    if (current === undefined) return;
+    const complete = await this.withNames(
+      before,
+      this.store.readNow((view) => withVolatile(view, current)),
+    );
+    const changes = configChanges(current.config, complete.config);
+    if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
+    await this.followLive({ ...before, name: current.name }, complete);
+    await followPorts(this.networks, before, complete);
+    this.guests.changed(before, complete);
+    this.runtime.tellChange(before.id);
   }
 
   /** Device files of the host came or went: what runs gets them or loses them. */
@@ -301,7 +299,11 @@ export class InstanceChangeService implements EphemeralRemover {
    */
   private async removeNow(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     const volume = this.specs.volumeOf(instance);
-    const gone = await reservationsOf(this.networks, instance).catch(() => []);
+    const gone = await reservationsOf(this.networks, instance).catch((error: unknown) => {
+      // A broken network must not keep its instances from being deleted.
+      this.log.warn({ err: error, instance: instance.name }, 'could not release the addresses of a deleted instance');
+      return [];
+    });
     const removeRow = (): Promise<void> =>
       Undo.run(async (undo) => {
         undo.add('restore the address reservations', () => Undo.run((inner) => reserveAll(this.networks, instance, inner)));

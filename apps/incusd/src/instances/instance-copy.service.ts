@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, notFound, notImplemented } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
-import { arriving } from '@incus/api/device-config.js';
 import { quote } from '@incus/api/go-text.js';
 import type { InstancesPost } from '@incus/api/instance.js';
 import { keysOfType } from '@incus/api/instance-config.js';
@@ -117,7 +116,8 @@ export class InstanceCopyService {
         existing,
         this.store.readNow((view) => findSource(view, sourceProject, sourceName)),
       );
-    await this.checks.raw(post.config);
+    const original = await this.store.read((view) => findSource(view, sourceProject, sourceName));
+    await this.checks.raw(post.config, original.snapshot ?? original.instance);
     const plan = await this.store.read((view) =>
       this.plan(view, caller, post, { name, source: findSource(view, sourceProject, sourceName) }),
     );
@@ -209,8 +209,8 @@ export class InstanceCopyService {
       this.checks,
       { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(own, expanded) },
       {
-        stored: from.config,
-        knownDevices: arriving(from.devices),
+        stored: { ...source.instance.expandedConfig, ...from.config },
+        knownDevices: { ...source.instance.expandedDevices, ...from.devices },
         trusted: own.config,
         snapshots: withSnapshots ? listInstanceSnapshots(view, source.instance.id).length : 0,
       },

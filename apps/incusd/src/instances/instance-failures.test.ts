@@ -1,3 +1,5 @@
+import { rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instance.js';
 import type { Profile } from '@incus/api/profile.js';
@@ -116,6 +118,7 @@ test('a busy instance does not hold up the profile it uses', async () => {
 });
 
 test('a profile that an instance cannot follow is saved, and says which instance', async () => {
+  jest.spyOn(slice.get(InstanceRuntime), 'mayRun').mockReturnValue(true);
   jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon').mockRejectedValueOnce(new Error('Instance is busy running a "stop" operation'));
   const answer = await slice.ask('PUT', '/1.0/profiles/extra', { config: { 'user.a': 'b' } });
   expect([answer.status, answer.error]).toEqual([
@@ -153,4 +156,15 @@ test('a proxy cannot listen at an address that a network forwards, nor the other
   await state('stop');
   await slice.ok('PATCH', C1, { devices: { web: proxy } });
   expect((await slice.ask('POST', forwards, { listen_address: '192.0.2.9' })).status).toBe(400);
+});
+
+test('an optional disk whose source cannot be looked at stops the start, and a missing one does not', async () => {
+  const source = join(slice.dir, 'loop');
+  const devices = { data: { type: 'disk', path: '/data', source, required: 'false' } };
+  await done(slice.ask('POST', '/1.0/instances', { name: 'optional', source: { type: 'none' }, devices }));
+  const start = async (): Promise<string> => slice.outcome(await slice.ask('PUT', '/1.0/instances/optional/state', { action: 'start' }));
+  symlinkSync(source, source);
+  expect(await start()).toContain('Failed to start device "data": Cannot access its source: ELOOP');
+  rmSync(source);
+  expect(await start()).toBe('');
 });

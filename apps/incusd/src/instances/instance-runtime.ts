@@ -30,7 +30,9 @@ export type Activity =
   | 'snapshot'
   | 'restore'
   | 'move'
-  | 'export';
+  | 'export'
+  /** Its `backup.yaml` is written, in the background. */
+  | 'describe';
 
 /** Most things done to an instance take less; stopping and moving it may take minutes. */
 const PATIENCE_MS = 5_000;
@@ -122,6 +124,8 @@ export class InstanceRuntime {
     const late = new Promise<never>((_resolve, reject) => {
       timer = setTimeout(() => {
         if (begun) return;
+        // Nobody asked for it, and it ends soon: on a busy host the timer may just have come before the end of a write.
+        if (this.activities.get(id) === 'describe') return void timer?.refresh();
         given = new Fault('internal', `Instance is busy running a "${this.activities.get(id) ?? activity}" operation`);
         reject(given);
       }, patienceMs);
@@ -254,6 +258,11 @@ export class InstanceRuntime {
   /** Whether it runs, or is being started. */
   isActive(id: number): boolean {
     return this.isRunning(id) || ['start', 'restart'].includes(this.activities.get(id) ?? '');
+  }
+
+  /** Whether it runs, or an activity is under way that may have read its configuration to start it. */
+  mayRun(id: number): boolean {
+    return this.isActive(id) || ['restore', 'move'].includes(this.activities.get(id) ?? '');
   }
 
   isRunning(id: number): boolean {

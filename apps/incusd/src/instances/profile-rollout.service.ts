@@ -1,4 +1,7 @@
+import { setImmediate as yielded } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
+import { atOnce } from '@incus/base/at-once.js';
 import { messageOf } from '@incus/base/fault.js';
 import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -8,11 +11,14 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceRuntime } from './instance-runtime.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */
 const CATCH_UP_MS = 10_000;
 /** Includes some seconds of waiting for busy instances. */
 const FOLLOW_MS = 60_000;
+/** An update mostly waits for the database and for other programs. */
+const UPDATES_AT_ONCE = 16;
 
 /** Applies a changed profile to the running instances that use it, on all members. */
 @Injectable()
@@ -22,13 +28,15 @@ export class ProfileRollout {
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Log private readonly log: Log,
   ) {}
 
   /** @param former What the profile held before it changed. @returns One line per instance that could not be updated. */
   async apply(former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
     const byNode = new Map<number, InstanceRecord[]>();
-    for (const user of users) byNode.set(user.nodeId, [...(byNode.get(user.nodeId) ?? []), user]);
+    for (const { nodeId } of users) byNode.set(nodeId, []);
+    for (const user of users) byNode.get(user.nodeId)?.push(user);
     const told = [...byNode].map(([node, some]) =>
       node === this.thisMember.id ? this.applyHere(some) : this.applyOnPeer(node, former, some),
     );
@@ -47,13 +55,31 @@ export class ProfileRollout {
     return this.applyHere(before);
   }
 
-  /** In parallel, so that the waits for busy instances overlap. */
-  private async applyHere(before: readonly InstanceRecord[]): Promise<string[]> {
-    const results = await Promise.allSettled(before.map((instance) => this.changes.followProfile(instance)));
-    return results.flatMap((result, index) => {
-      const { project, name } = before[index] as InstanceRecord;
-      return result.status === 'rejected' ? [` - Project: ${project}, Instance: ${name}: ${messageOf(result.reason)}\n`] : [];
+  private async applyHere(users: readonly InstanceRecord[]): Promise<string[]> {
+    const failures = new Map<number, unknown>();
+    const follow = (before: InstanceRecord): Promise<void> =>
+      this.follow(before).catch((error: unknown) => void failures.set(before.id, error));
+    // Busy instances take no lane, so that the waits for them overlap.
+    const waiting: Promise<void>[] = [];
+    await atOnce(users, UPDATES_AT_ONCE, async (before) => {
+      if (this.runtime.isBusy(before.id)) waiting.push(follow(before));
+      else await follow(before);
+      // Other requests are answered during a change of thousands of instances.
+      await yielded();
     });
+    await Promise.all(waiting);
+    return users
+      .filter(({ id }) => failures.has(id))
+      .map(({ id, project, name }) => ` - Project: ${project}, Instance: ${name}: ${messageOf(failures.get(id))}\n`);
+  }
+
+  /** @throws Fault also when the instance stays busy for long: a shutdown takes as long as its guest wants. */
+  private async follow(before: InstanceRecord): Promise<void> {
+    const { id } = before;
+    // A stopped instance reads its keys at its next start. Only devices concern its addresses and its volume now.
+    const devices = (): unknown => this.store.readNow((view) => findInstanceById(view, id))?.expandedDevices;
+    if (!this.runtime.mayRun(id) && isDeepStrictEqual(before.expandedDevices, devices())) return;
+    await this.runtime.exclusiveSoon(id, 'update', () => this.changes.followProfile(before));
   }
 
   /** An offline member is skipped: its instances read the new profile at their next start. */

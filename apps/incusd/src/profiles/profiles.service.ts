@@ -81,8 +81,8 @@ export class ProfilesService {
     const current = await this.store.read((view) => found(view, caller, name, missing));
     const put = change(render(caller, current));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, put, current));
-    this.checks.profile(put, caller.project, current);
-    await this.checks.raw(put.config);
+    this.checks.profile(put, caller.project, { ...current, held: current.devices });
+    await this.checks.raw(put.config, current);
     await this.users.profileChanging(caller, current, put, () =>
       this.store.transaction(async (tx) => {
         const now = getProfile(tx, home(tx, caller), name);

@@ -122,9 +122,9 @@ export function checkProjectConfig(config: ConfigMap, pools: readonly string[]):
       : Object.hasOwn(PROJECT_CONFIG_CHECKS, key)
         ? PROJECT_CONFIG_CHECKS[key]
         : undefined;
-    if (check === undefined) throw invalid(`Invalid project configuration key ${quote(key)}`);
+    if (check === undefined) throw invalid(`Invalid project configuration key ${quote(key)}`, { key });
     const error = check(value);
-    if (error !== undefined) throw invalid(`Invalid project configuration key ${quote(key)} value: ${error}`);
+    if (error !== undefined) throw invalid(`Invalid project configuration key ${quote(key)} value: ${error}`, { key });
   }
   if (isTrue(config['restricted']) && isFalse(config['features.profiles']))
     throw invalid('Projects without their own profiles cannot be restricted');

@@ -35,6 +35,7 @@ import { ProjectEmptying } from './project-emptying.js';
 import { projectState } from './project-state.js';
 import { requireKnownToMembers } from '../member/newer-keys.js';
 import { type Peers, PeersOf } from '../member/peers.js';
+import { validateChanges } from '@incus/api/stored-values.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';
@@ -99,7 +100,7 @@ export class ProjectsService {
       const put = change(render(tx, project));
       requireShortLists([put.config], [project.config]);
       checkFeatureChange({ isDefault: name === DEFAULT_PROJECT, inUse: !isEmpty(tx, project) }, project.config, put.config);
-      checkProjectConfig(put.config, storagePoolNames(tx));
+      validateChanges(put.config, project.config, (config) => checkProjectConfig(config, storagePoolNames(tx)));
       await updateProject(tx, project.id, put);
       await followFeatures(tx, project, put);
       requireKept(projectContents(tx, name), changedKeys(project.config, put.config));

@@ -46,6 +46,7 @@ import { type ExtensionList, ExtensionListOf } from './extensions.js';
 import { HttpsListener, type ListenAddresses } from './https-listener.js';
 import { requireKnownToMembers } from '../member/newer-keys.js';
 import { VERSION } from '../config/version.js';
+import { changedValues } from '@incus/api/stored-values.js';
 
 /** `/1.0`: who we are, what we can do, and the server's configuration. */
 @Injectable()
@@ -143,7 +144,8 @@ export class ServerService {
   async update(caller: Caller, changes: ConfigMap, mode: 'replace' | 'patch'): Promise<void> {
     if (mode === 'patch' && Object.keys(changes).length === 0) return;
     const before = this.config();
-    const relevant = mode === 'patch' ? changes : { ...Object.fromEntries(Object.keys(before).map((key) => [key, ''])), ...changes };
+    const given = mode === 'patch' ? changes : { ...Object.fromEntries(Object.keys(before).map((key) => [key, ''])), ...changes };
+    const relevant = changedValues(given, before);
     validateServerConfig(relevant, { compressionError, scriptletError: placementScriptletError, authorizationScriptletError });
     refuseUnsupported(relevant);
     await checkHosts(relevant);

@@ -38,6 +38,7 @@ import { checkPoolKeys, ClusteredPools } from './clustered-pools.service.js';
 import { PoolsReconciler } from './pools.reconciler.js';
 import { POOL_NOTE, PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
+import { validateChanges } from '@incus/api/stored-values.js';
 
 /** What a pool is called while it cannot be used on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
@@ -142,7 +143,7 @@ export class StoragePoolsService {
       const current = getStoragePool(view, this.mounts.memberId(view), name);
       const put = this.kept(current, change(this.render(caller, view, current, target)), target);
       requireShortLists([put.config], [current.config]);
-      driver.validatePool(put.config);
+      validateChanges(put.config, current.config, (config) => driver.validatePool(config));
       if (current.localStatus === 'Created') checkPoolChange(current.config, put.config);
       return { current, put };
     };

@@ -41,6 +41,7 @@ import { VolumeNotes } from './volume-notes.js';
 import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from './volume-turns.js';
 import { admitVolume } from '@incus/db/admission/admission.js';
+import { validateChanges } from '@incus/api/stored-values.js';
 
 /** What the ETag of a volume covers, in the contract's order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -114,7 +115,8 @@ export class StorageVolumesService {
     const key = { pool, project, type: 'custom', name: post.name, nodeId, contentType } as const;
     const config = withPoolPresets(spec.config, 'custom', post.config, contentType);
     requireShortLists([config]);
-    driver.validateVolume('custom', config, post.name, contentType);
+    const presets = withPoolPresets(spec.config, 'custom', {}, contentType);
+    validateChanges(config, presets, (judged) => driver.validateVolume('custom', judged, post.name, contentType));
     await this.store.read((view) => {
       checkFree(view, key);
       admitVolume(view, { ...key, config });
@@ -142,7 +144,9 @@ export class StorageVolumesService {
       const volume = this.find(caller, view, named);
       const put = change(this.render(caller, view, volume));
       requireShortLists([put.config], [volume.config]);
-      driver.validateVolume(volume.type, put.config, diskName(volume), volume.contentType);
+      validateChanges(put.config, volume.config, (config) =>
+        driver.validateVolume(volume.type, config, diskName(volume), volume.contentType),
+      );
       if (volume.type === 'custom' && volume.contentType === 'iso' && !isSameConfig(volume.config, put.config))
         throw new Fault('internal', 'Custom ISO volume config cannot be changed');
       // Before the driver acts: a disk that has grown cannot shrink again.

@@ -41,6 +41,7 @@ import { isUsedByRunning } from './volume-users.js';
 import { admitArrivingVolume } from '@incus/db/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
 import { requireCountedSize } from './counted-size.js';
+import { validateChanges } from '@incus/api/stored-values.js';
 
 /** What is copied: a volume, or one of its snapshots. */
 interface Source {
@@ -105,7 +106,8 @@ export class VolumeCopyService {
     const config = Object.keys(post.config).length > 0 ? post.config : from.config;
     const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: volume.contentType };
     requireShortLists([config]);
-    this.mounts.usable(pool).driver.validateVolume('custom', config, post.name, volume.contentType);
+    const { driver } = this.mounts.usable(pool);
+    validateChanges(config, from.config, (judged) => driver.validateVolume('custom', judged, post.name, volume.contentType));
     return {
       source: { volume, snapshot },
       target,

@@ -32,6 +32,7 @@ import { type OwnVolume, VolumeNotes } from './volume-notes.js';
 import { volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from './volume-turns.js';
 import { isUsedByRunning } from './volume-users.js';
+import { validateChanges } from '@incus/api/stored-values.js';
 
 interface Plan {
   readonly from: StorageVolumeRecord;
@@ -103,7 +104,8 @@ export class VolumeMoveService {
     checkFree(view, to);
     if (this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
     if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
-    this.mounts.usable(to.pool).driver.validateVolume('custom', from.config, to.name, from.contentType);
+    const { driver } = this.mounts.usable(to.pool);
+    validateChanges(from.config, from.config, (config) => driver.validateVolume('custom', config, to.name, from.contentType));
     admitVolumeMove(view, from, to);
   }
 

@@ -115,7 +115,8 @@ const missing = ({ pool, project, name }: VolumeName): Error =>
 
 function requireSuitable({ contentType }: StorageVolumeRecord, { type }: JudgedInstance, disk: ConfigMap): void {
   if (contentType === 'filesystem') {
-    if (!disk['path']) throw invalid('Custom filesystem volumes require a path to be defined');
+    // For containers, the validation of devices refuses it, except where an earlier version stored it.
+    if (!disk['path'] && type !== 'container') throw invalid('Custom filesystem volumes require a path to be defined');
     return;
   }
   const what = contentType === 'iso' ? 'ISO' : 'block';

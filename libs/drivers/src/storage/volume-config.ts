@@ -61,7 +61,7 @@ export function validatePoolConfig(config: Config, driverRules: Rules = {}): voi
   const rules = { ...POOL_RULES, ...driverRules };
   for (const [key, check] of Object.entries(rules)) {
     const error = check(config[key] ?? '');
-    if (error !== undefined) throw invalid(`Invalid value for option ${quote(key)}: ${error}`);
+    if (error !== undefined) throw invalid(`Invalid value for option ${quote(key)}: ${error}`, { key });
   }
   for (const key of Object.keys(config)) {
     if (!Object.hasOwn(rules, key) && !isUserKey(key)) throw invalid(`Invalid option ${quote(key)}`);
@@ -90,7 +90,7 @@ export function validateVolumeConfig(
   const rules = volumeRules(type, content, driverRules);
   for (const [key, check] of Object.entries(rules)) {
     const error = check(config[key] ?? '');
-    if (error !== undefined) throw invalid(`Invalid value for volume ${quote(name)} option ${quote(key)}: ${error}`);
+    if (error !== undefined) throw invalid(`Invalid value for volume ${quote(name)} option ${quote(key)}: ${error}`, { key });
   }
   for (const key of Object.keys(config)) {
     if (!Object.hasOwn(rules, key) && !isUserKey(key)) throw invalid(`Invalid option for volume ${quote(name)} option ${quote(key)}`);

@@ -11,6 +11,8 @@ import { localDaemon } from './local-daemon.js';
 interface ValidateResult {
   readonly UnknownVolumes: readonly UnknownVolume[] | null;
   readonly DependencyErrors: readonly string[] | null;
+  readonly Assumptions?: readonly string[];
+  readonly Skipped?: readonly string[];
 }
 
 interface UnknownVolume {
@@ -105,7 +107,8 @@ async function scan(
         throw new Error(`Failed validation request: ${messageOf(error)}`, { cause: error });
       });
     const volumes = envelope.metadata.UnknownVolumes ?? [];
-    const missing = envelope.metadata.DependencyErrors ?? [];
+    const { Assumptions: assumptions = [], Skipped: skipped = [] } = envelope.metadata;
+    const missing = (envelope.metadata.DependencyErrors ?? []).filter((line) => !skipped.includes(line));
     if (unknown.length > 0) {
       printLine('The following unknown storage pools have been found:');
       for (const pool of unknown) printLine(` - Storage pool ${quoted(pool.name)} of type ${quoted(pool.driver)}`);
@@ -117,16 +120,23 @@ async function scan(
         printLine(` - ${what} (includes ${volume.snapshotCount} snapshots)`);
       }
     }
+    printList('Some descriptions do not match their pools. Recovery assumes the following:', assumptions);
+    printList('The following volumes cannot be recovered, and stay in their pools:', skipped);
+    printList('You are currently missing the following:', missing);
     if (missing.length > 0) {
-      printLine('You are currently missing the following:');
-      for (const line of missing) printLine(` - ${line}`);
       askText('Please create those missing entries and then hit ENTER: ', '', anything);
       continue;
     }
     if (unknown.length > 0 || volumes.length > 0) return true;
+    if (skipped.length > 0) throw new Error('No volume can be recovered. Repair or remove those listed above, and run the command again');
     printLine('No unknown storage pools or volumes found. Nothing to do.');
     return false;
   }
+}
+
+function printList(heading: string, lines: readonly string[]): void {
+  if (lines.length > 0) printLine(heading);
+  for (const line of lines) printLine(` - ${line}`);
 }
 
 /** `virtual-machine` as `Virtual-Machine`. */

@@ -6,7 +6,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
-import { arriving } from '@incus/api/device-config.js';
 import { keysOfType } from '@incus/api/instance-config.js';
 import { instanceNameError, requireName } from '@incus/api/names.js';
 import { insertInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
@@ -86,7 +85,7 @@ export class BackupImportService {
     return this.uploads.receive(caller, body, async (file) => {
       const backup = await readBackupIndex(file, caller.signal);
       await this.checks.runnable(typeOf(backup));
-      await this.checks.raw(backup.config.container.config);
+      await this.checks.raw(backup.config.container.config, { isArriving: true });
       const plan = this.store.readNow((view) => this.plan(view, caller, backup, wish));
       const { project, name } = plan.instance;
       return {
@@ -131,12 +130,12 @@ export class BackupImportService {
     const { instance, expanded, snapshots } = restored;
     const { type } = instance;
     demandReferences(view, caller, project.name, instance);
-    const origin = { knownDevices: arriving(instance.devices), trusted: instance.config, snapshots: snapshots.length };
+    const origin = { isArriving: true, trusted: instance.config, snapshots: snapshots.length };
     admit(view, this.checks, { project: project.name, name, type, nodeId: memberId, ...layered(instance, expanded) }, origin);
     for (const snapshot of snapshots) {
       const own = { config: snapshot.config, devices: snapshot.devices };
       this.checks.instance(type, { own, expanded: expand(own, profilesOf(view, profileProject, snapshot.profiles)), name }, project.name, {
-        devices: arriving(own.devices),
+        isArriving: true,
       });
     }
     const [, root] = rootDisk(expanded.devices);

@@ -13,6 +13,7 @@ import {
 } from '@incus/db/repositories/instance-descriptions.repository.js';
 import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
+import { isMissing } from '@incus/drivers/host/if-present.js';
 import { backupConfigYaml } from '@incus/drivers/image/backup-index.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { KeyedTurns } from '../../volumes/keyed-turns.js';
@@ -30,6 +31,9 @@ const SETTLE_MS = 20;
 const SETTLE_FACTOR = 10;
 /** This long after the first change at most: a description takes as long as a small request, and requests come first. */
 const SETTLE_MS_MAX = 500;
+
+/** How long a stop of the daemon waits for the files that are out of date, in milliseconds. */
+const FLUSH_MS = 3_000;
 
 export const DESCRIPTION_FILE = 'backup.yaml';
 
@@ -89,6 +93,10 @@ export class DescriptionKeeper {
 
   async stop(): Promise<void> {
     this.unwatch?.();
+    // The database may be lost before the next start.
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([this.written(), new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS)))]);
+    clearTimeout(timer);
     this.isStopping = true;
     // Not for those who wait for an instance: the next start goes on from what is noted.
     await this.oneByOne.run('file', () => Promise.resolve());
@@ -101,6 +109,10 @@ export class DescriptionKeeper {
       if (next === undefined) return;
       await next;
     }
+  }
+
+  private async written(): Promise<void> {
+    while (this.working !== undefined) await this.working;
   }
 
   private hear(commit: Commit): void {
@@ -183,7 +195,7 @@ export class DescriptionKeeper {
       else if (this.runtime.isBusy(id)) this.postpone(id);
       else {
         this.postponed.delete(id);
-        await this.runtime.exclusive(id, 'update', () => this.write(id));
+        await this.runtime.exclusive(id, 'describe', () => this.write(id));
       }
       // Requests come first.
       await yielded();
@@ -219,7 +231,7 @@ export class DescriptionKeeper {
       await replaceFile(join(this.volumes.path(this.specs.volumeOf(found.record)), DESCRIPTION_FILE), found.view);
     } catch (error) {
       // A volume that is being moved or removed: its next change tells of it again.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
+      if (isMissing(error)) return;
       this.hasFailed = true;
       this.log.warn(
         { err: error, instance: found.record.name, project: found.record.project },

@@ -37,6 +37,7 @@ import { type MoveEnd, MoveSettlement } from './move-settlement.js';
 import { watchPeer } from './peer-watch.js';
 import { type Changes, planRelocation, type Relocation } from './relocation-plan.js';
 import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import { afterRestart } from '../failed-restart.js';
 
 export interface MoveOptions extends Changes {
   /** What becomes of an instance that runs: it is refused; stopped, moved and started again; or runs on. Default: refused. */
@@ -123,8 +124,7 @@ export class InstanceMoves implements InstanceMover {
       try {
         await this.relocate(caller, instance, target, options, signal);
       } catch (error) {
-        if (wasRunning) await this.startAgain(caller, given.id, signal);
-        throw error;
+        throw wasRunning ? await afterRestart(error, this.startAgain(caller, given.id, signal)) : error;
       }
       return { instance, wasRunning };
     });
@@ -148,7 +148,7 @@ export class InstanceMoves implements InstanceMover {
     const plan = this.store.readNow((view) =>
       planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks),
     );
-    await this.checks.raw(plan.after.config);
+    await this.checks.raw(plan.after.config, { config: instance.expandedConfig });
     const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };
     const isInPlace = plan.from.pool === plan.to.pool && plan.from.key === plan.to.key;
     if (target.id === this.thisMember.id) await this.moveHere(caller, instance, plan, move, options, signal);
@@ -330,11 +330,7 @@ export class InstanceMoves implements InstanceMover {
   }
 
   private async startAgain(caller: Caller | undefined, id: number, signal: AbortSignal): Promise<void> {
-    const begin = async (): Promise<void> =>
-      this.power.start(caller, await this.current(id), signal.aborted ? new AbortController().signal : signal);
-    await begin().catch((error: unknown) =>
-      this.log.error({ reason: messageOf(error) }, 'could not restart an instance after its failed move'),
-    );
+    await this.power.start(caller, await this.current(id), signal.aborted ? new AbortController().signal : signal);
   }
 
   /** @throws Fault when it moved but does not start there. */

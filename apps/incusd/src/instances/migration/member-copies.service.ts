@@ -60,7 +60,8 @@ export class MemberCopies {
     const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body, timeoutMs: ANSWER_MS }, reader);
     const secrets = begun.metadata as Record<string, string> | null;
     if (secrets === null) throw new Fault('internal', 'The source returned no websocket secrets');
-    return this.sinks.begin(caller, {
+    const known = { config: { ...instance.expandedConfig, ...from.config }, devices: { ...instance.expandedDevices, ...from.devices } };
+    const arrival: InstancesPost = {
       ...post,
       type: instance.type,
       config: { ...copiedConfig(from.config), ...post.config },
@@ -74,6 +75,7 @@ export class MemberCopies {
         secrets,
         certificate: this.certificate.certificate,
       },
-    });
+    };
+    return this.sinks.begin(caller, arrival, known);
   }
 }

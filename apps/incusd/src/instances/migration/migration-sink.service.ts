@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notImplemented } from '@incus/base/fault.js';
-import { arriving } from '@incus/api/device-config.js';
 import type { InstancesPost } from '@incus/api/instance.js';
 import { instanceNameError, requireName } from '@incus/api/names.js';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
@@ -21,7 +20,7 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { ConfigChecks } from '../config-checks.js';
+import { ConfigChecks, type Known } from '../config-checks.js';
 import { InstancePlaces } from '../instance-places.js';
 import { IdMaps } from '../id-maps.js';
 import { eventOf } from '../instance-events.js';
@@ -72,18 +71,21 @@ export class MigrationSinkService {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @throws Fault before any operation is made */
-  async begin(caller: Caller, post: InstancesPost): Promise<Operation> {
+  /**
+   * @param known What the database has of the source, if that is an instance of this cluster.
+   * @throws Fault before any operation is made
+   */
+  async begin(caller: Caller, post: InstancesPost, known: Known = { isArriving: true }): Promise<Operation> {
     const { mode = '' } = post.source;
     if (mode !== 'pull' && mode !== 'push') throw new Fault('not-implemented', `Mode "${mode}" not implemented`);
     const dialled = mode === 'pull' ? dialledOperation(post.source) : undefined;
     if (post.source.live === true) throw liveMigration();
     const name = post.name === '' ? this.names.free(caller.project) : post.name;
     requireName(instanceNameError, name);
-    await this.checks.raw(post.config);
+    await this.checks.raw(post.config, known);
     const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
     if (existing !== undefined) demandInstanceRefresh(caller, name);
-    const take = existing === undefined ? await this.creation(caller, post, name) : this.refresh(caller, post, existing);
+    const take = existing === undefined ? await this.creation(caller, post, name, known) : this.refresh(caller, post, existing);
     return this.migrations.receive(caller, {
       description: 'Creating instance',
       project: caller.project,
@@ -94,11 +96,11 @@ export class MigrationSinkService {
     });
   }
 
-  private async creation(caller: Caller, post: InstancesPost, name: string): Promise<Take> {
+  private async creation(caller: Caller, post: InstancesPost, name: string, known: Known): Promise<Take> {
     await this.checks.runnable(post.type === '' ? 'container' : post.type);
     const pools = this.volumes.poolNames();
     const { checks, idMaps } = this;
-    const given = { project: caller.project, name, nodeId: this.thisMember.id, pools, checks, idMaps };
+    const given = { project: caller.project, name, nodeId: this.thisMember.id, pools, checks, idMaps, known };
     const plan = await this.store.read((view) => planSink(view, post, given));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, plan.instance));
     this.volumes.checkPool(plan.volume.pool);
@@ -205,9 +207,9 @@ export class MigrationSinkService {
   ): Promise<void> {
     const profiles = this.store.readNow((view) => requestedProfiles(view, effectiveProject(view, project, 'profiles'), instance.profiles));
     for (const snapshot of snapshots) {
-      await this.checks.raw(snapshot.config);
+      await this.checks.raw(snapshot.config, { isArriving: true });
       this.checks.instance(instance.type, { own: snapshot, expanded: expand(snapshot, profiles), name: instance.name }, project, {
-        devices: arriving(snapshot.devices),
+        isArriving: true,
       });
     }
   }

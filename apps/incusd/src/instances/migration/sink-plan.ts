@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { conflict, invalid, notImplemented } from '@incus/base/fault.js';
 import { architectureId, architectureName, architectureOfNode } from '@incus/api/architecture.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
-import { arriving } from '@incus/api/device-config.js';
 import { keysOfType } from '@incus/api/instance-config.js';
 import type { InstancesPost } from '@incus/api/instance.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
@@ -14,7 +13,7 @@ import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { offeredSnapshots } from '../../volumes/migration/negotiation.js';
 import { type Destination, staysStateful } from '../arriving-memory.js';
 import { isOfThePast } from '../backups/restore-plan.js';
-import type { ConfigChecks } from '../config-checks.js';
+import type { ConfigChecks, Known } from '../config-checks.js';
 import type { IdMaps } from '../id-maps.js';
 import { idmapJson, instanceKey, missingVolatile, rootDisk } from '../instance-spec.js';
 import type { NicOwner } from '../nic-reservations.js';
@@ -43,6 +42,7 @@ export function planSink(
     readonly pools: readonly string[];
     readonly checks: Pick<ConfigChecks, 'change' | 'instance'>;
     readonly idMaps: Pick<IdMaps, 'of' | 'rootUid'>;
+    readonly known: Known;
   },
 ): SinkPlan {
   const { name, checks, idMaps } = given;
@@ -56,7 +56,8 @@ export function planSink(
   const devices = withRoot(post.devices, expand({ config: {}, devices: post.devices }, profiles).devices, given.pools);
   const own = { config: withOwnIdentity(view, withTrustedVolatile(project, type, post.config)), devices };
   const expanded = expand(own, profiles);
-  const origin = { knownDevices: arriving(post.devices), trusted: own.config };
+  const { config: stored = {}, devices: knownDevices = {}, isArriving = false } = given.known;
+  const origin = { stored: stored, knownDevices, isArriving, trusted: own.config };
   admit(view, checks, { project: project.name, name, type, nodeId: given.nodeId, ...layered(own, expanded) }, origin);
   const { pool = '', size, 'size.state': stateSize } = rootDisk(expanded.devices)[1];
   const uuid = own.config['volatile.uuid'] || randomUUID();

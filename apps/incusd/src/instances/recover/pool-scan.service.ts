@@ -1,17 +1,22 @@
-import { lstat, open, rmdir } from 'node:fs/promises';
-import { constants } from 'node:fs';
-import { join } from 'node:path';
+import { lstat, rmdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
+import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
-import { instanceNameError, requireName, snapshotNameError, storagePoolNameError, storageVolumeNameError } from '@incus/api/names.js';
+import {
+  instanceNameError,
+  projectNameError,
+  requireName,
+  snapshotNameError,
+  storagePoolNameError,
+  storageVolumeNameError,
+} from '@incus/api/names.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findProject } from '@incus/db/repositories/projects.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { readDocument } from '@incus/drivers/documents/read-document.js';
-import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/image/backup-index.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { mountPointsBelow } from '@incus/drivers/host/mount.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { holdsDisk } from '@incus/drivers/storage/disk-file.js';
@@ -23,16 +28,18 @@ import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
 import { ownerOf } from '../../storage/volume-names.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { DESCRIPTION_FILE } from '../backups/description-keeper.js';
+import { Log } from '../../log.js';
+import { knownConfig } from '../../volumes/known-config.js';
+import { inspectSnapshot, readDescription } from './description-files.js';
+import { type Reconciled, reconcileDescription, type UnlistedSnapshot } from './reconciled-description.js';
 import type { RecoverPool } from './recover.schema.js';
 
 /** A volume that the database does not know. */
-export interface FoundInstance {
+export interface FoundInstance extends Reconciled {
   readonly kind: 'instance';
   readonly type: InstanceType;
   readonly project: string;
   readonly name: string;
-  readonly config: ReadConfig;
 }
 
 export interface FoundVolume {
@@ -46,7 +53,7 @@ export interface FoundVolume {
 
 interface Found {
   readonly volumes: readonly (FoundInstance | FoundVolume)[];
-  /** What keeps other volumes from being recovered, a sentence for each of them. */
+  /** The volumes that cannot be recovered, each with the reason. */
   readonly problems: readonly string[];
 }
 
@@ -65,6 +72,7 @@ export class PoolScan {
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
   ) {}
 
   async scan(pool: RecoverPool): Promise<ScannedPool> {
@@ -99,12 +107,15 @@ export class PoolScan {
       if (wasMounted) return;
       await driver.unmountPool(spec);
       // A folder that was not there and holds nothing was the place of the mount.
-      if (!wasThere && source !== spec.path) await rmdir(spec.path).catch(() => undefined);
+      if (!wasThere && source !== spec.path)
+        await ifPresent(rmdir(spec.path)).catch((error: unknown) =>
+          this.log.warn({ err: error, pool: pool.name }, 'could not remove the mount point of a pool'),
+        );
     };
     try {
       await driver.mountPool(spec);
     } catch (error) {
-      await leave().catch(() => undefined);
+      await leave().catch((cause: unknown) => this.log.warn({ err: cause, pool: pool.name }, 'could not clean up after a failed mount'));
       throw faultFrom(`Failed mounting pool ${quote(pool.name)}`, error);
     }
     return { driver, spec, leave };
@@ -121,16 +132,20 @@ export class PoolScan {
         .map((noted) => `${noted.project}/${noted.name}`),
     );
     for (const ref of await usable.driver.listVolumes(usable.spec)) {
-      const isDisk = ref.type === 'custom' && (await holdsDisk(usable.driver.volumePath(usable.spec, ref)));
-      const owner = ownerOf(ref, isDisk);
-      // What is being made or removed right now is no loss.
-      if (owner === undefined || half.has(`${owner.project}/${owner.name}`)) continue;
       try {
+        const isDisk = ref.type === 'custom' && (await holdsDisk(usable.driver.volumePath(usable.spec, ref)));
+        const owner = ownerOf(ref, isDisk);
+        // What is being made or removed right now is no loss.
+        if (owner === undefined || half.has(`${owner.project}/${owner.name}`)) continue;
         const one = await (ref.type === 'custom' ? this.customVolume(pool, usable, ref, owner) : this.instance(pool, usable, ref, owner));
-        if (one !== undefined) volumes.push(one);
+        if (one === undefined) continue;
+        // Otherwise the operator would be asked to create it.
+        const invalidProject =
+          this.store.readNow((view) => findProject(view, one.project)) === undefined ? projectNameError(one.project) : undefined;
+        if (invalidProject === undefined) volumes.push(one);
+        else problems.push(`Volume ${quote(one.name)} in project ${quote(one.project)}: ${invalidProject}`);
       } catch (error) {
-        if (!(error instanceof Fault)) throw error;
-        problems.push(error.message);
+        problems.push((error instanceof Fault ? error : faultFrom(`Volume ${quote(ref.diskName)} in pool ${quote(pool)}`, error)).message);
       }
     }
     return { volumes, problems };
@@ -167,76 +182,46 @@ export class PoolScan {
       hasVolume: findStorageVolume(view, { pool, project, name, type: ref.type, nodeId: this.thisMember.id }) !== undefined,
     }));
     if (hasInstance && hasVolume) return undefined;
-    if (hasInstance) throw new Fault('internal', `${what} already has instance DB record`);
+    if (hasInstance) throw new Fault('internal', `${what} already has instance DB record, but none for its volume in pool ${quote(pool)}`);
     if (hasVolume) throw new Fault('internal', `${what} already has storage DB record`);
-    const unnameable = instanceNameError(name);
-    if (unnameable !== undefined) throw invalid(`${what}: ${unnameable}`);
-    const config = await readDescription(join(usable.driver.volumePath(usable.spec, ref), DESCRIPTION_FILE), what);
-    await checkLayout(usable.driver.volumePath(usable.spec, ref), ref).catch((error: unknown) => {
-      throw faultFrom(what, error);
-    });
-    const problem = inconsistency(config, { pool, driver: usable.driver.name, name, type });
-    if (problem !== undefined) throw new Fault('internal', `${what} ${problem}`);
-    const onDisk = await usable.driver.listSnapshots(usable.spec, ref);
-    const described = config.snapshots.map((snapshot) => snapshot.name);
-    const differs = snapshotInconsistency(described, onDisk);
-    if (differs !== undefined) throw new Fault('internal', `${what} has snapshot inconsistency: ${differs}`);
-    return { kind: 'instance', type, project, name, config };
-  }
-}
-
-/** What a description says against its own place. */
-function inconsistency(
-  { pool, container, volume }: ReadConfig,
-  found: { readonly pool: string; readonly driver: string; readonly name: string; readonly type: InstanceType },
-): string | undefined {
-  const differs = (is: string, wanted: string): string => `(${quote(is)} doesn't match's pool's ${quote(wanted)})`;
-  if (pool !== undefined && pool.name !== found.pool) return `has pool name mismatch in its backup file ${differs(pool.name, found.pool)}`;
-  if (pool !== undefined && pool.driver !== found.driver)
-    return `has pool driver mismatch in its backup file ${differs(pool.driver, found.driver)}`;
-  if (container.name !== found.name) return `has a different instance name in its backup file (${quote(container.name)})`;
-  if (container.type !== found.type) return `has a different instance type in its backup file (${quote(container.type)})`;
-  if (volume === undefined) return 'has no volume information in its backup file';
-  if (volume.name !== found.name) return `has a different volume name in its backup file (${quote(volume.name)})`;
-  return volume.type === found.type ? undefined : `has a different volume type in its backup file (${quote(volume.type)})`;
-}
-
-function snapshotInconsistency(described: readonly string[], onDisk: readonly string[]): string | undefined {
-  const MISMATCH = 'Backup snapshots mismatch';
-  if (described.length !== onDisk.length)
-    return `Snapshot count in backup config (${described.length}) and storage device (${onDisk.length}) are different: ${MISMATCH}`;
-  const unknown = onDisk.find((name) => !described.includes(name));
-  if (unknown !== undefined) return `Snapshot ${quote(unknown)} exists on storage device but not in backup config: ${MISMATCH}`;
-  return described.map((name) => snapshotNameError(name)).find((problem) => problem !== undefined);
-}
-
-async function readDescription(path: string, what: string): Promise<ReadConfig> {
-  let file: Buffer;
-  try {
-    // Nothing is followed out of the volume.
-    const handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
-      const found = await handle.stat();
-      if (!found.isFile() || found.size > DESCRIPTION_BYTES_MAX) throw new Error('not a regular file, or too large');
-      file = await handle.readFile();
-    } finally {
-      await handle.close();
+      requireName(instanceNameError, name);
+      return { kind: 'instance', type, project, name, ...(await describe(usable, ref, { pool, name, type })) };
+    } catch (error) {
+      throw faultFrom(what, error);
     }
-  } catch (error) {
-    throw new Fault('internal', `${what}: Failed parsing backup file: ${messageOf(error)}`, {}, { cause: error });
   }
-  let config: ReadConfig | undefined;
-  try {
-    config = await readDocument('backupConfig', file);
-  } catch (error) {
-    throw faultFrom(what, error);
-  }
-  if (config === undefined) throw new Fault('internal', `${what} has no instance information in its backup file`);
-  return config;
 }
 
-const exists = (path: string): Promise<boolean> =>
-  lstat(path).then(
-    () => true,
-    () => false,
-  );
+/** @throws Fault for a volume that is unsafe, or whose description cannot be used */
+async function describe(
+  usable: UsablePool,
+  ref: VolumeRef,
+  { pool, name, type }: { readonly pool: string; readonly name: string; readonly type: InstanceType },
+): Promise<Reconciled> {
+  const { driver, spec } = usable;
+  const path = driver.volumePath(spec, ref);
+  const own = await readDescription(path);
+  await checkLayout(path, ref);
+  if (own === undefined && type === 'virtual-machine' && !(await holdsDisk(path))) throw invalid('The volume of the VM has no disk');
+  const onDisk = await driver.listSnapshots(spec, ref);
+  const snapshots = onDisk.filter((snapshot) => snapshotNameError(snapshot) === undefined);
+  const listed = new Set(own?.snapshots.map((snapshot) => snapshot.name));
+  const unlisted: UnlistedSnapshot[] = [];
+  for (const snapshot of snapshots) if (!listed.has(snapshot)) unlisted.push(await inspectSnapshot(usable, ref, snapshot));
+  const found = reconcileDescription(own, { pool, driver: driver.name, name, type, snapshots, unlisted });
+  const { container, volume } = found.config;
+  if (container.type !== type) throw invalid(`Its backup file has a different instance type (${quote(container.type)})`);
+  const kept = knownConfig(driver, { type, name }, volume?.config ?? {});
+  const leftOut = [
+    ...onDisk
+      .filter((snapshot) => snapshotNameError(snapshot) !== undefined)
+      .map((snapshot) => `Snapshot ${quote(snapshot)} has an invalid name. Leaving it in the pool as it is`),
+    ...Object.keys(volume?.config ?? {})
+      .filter((key) => !Object.hasOwn(kept, key))
+      .map((key) => `The pool does not accept the volume option ${quote(key)}. Leaving it out`),
+  ];
+  return { ...found, assumptions: [...found.assumptions, ...leftOut] };
+}
+
+const exists = async (path: string): Promise<boolean> => (await ifPresent(lstat(path))) !== undefined;

@@ -1,20 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { conflict, Fault, faultFrom } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { architectureId, architectureOfNode } from '@incus/api/architecture.js';
 import { quote } from '@incus/api/go-text.js';
-import { insertInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
-import {
-  expand,
-  getInstance,
-  insertInstance,
-  type InstanceRecord,
-  type NewInstance,
-  touchInstance,
-} from '@incus/db/repositories/instances.repository.js';
+import { isUserKey } from '@incus/api/instance-config.js';
+import { expand, findInstance, getInstance, type InstanceRecord, type NewInstance } from '@incus/db/repositories/instances.repository.js';
 import { findNetwork } from '@incus/db/repositories/networks.repository.js';
-import { getProfile, profileExists, type ProfileRecord } from '@incus/db/repositories/profiles.repository.js';
+import { getProfile, profileExists } from '@incus/db/repositories/profiles.repository.js';
 import { effectiveProject, findProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { insertStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
@@ -25,8 +18,6 @@ import {
   type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
-import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -39,11 +30,10 @@ import { refOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { withRootDisk } from '../backups/restore-plan.js';
 import { ConfigChecks } from '../config-checks.js';
-import { eventOf } from '../instance-events.js';
 import { InstanceRecovery } from '../instance-recovery.js';
-import { adoptedConfig, withOwnIdentity } from '../own-identity.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { type FoundInstance, type FoundVolume, PoolScan, type ScannedPool } from './pool-scan.service.js';
+import { insertRecovered, type Recovered } from './recovered-rows.js';
 import type { RecoverPool } from './recover.schema.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/admission/volume-claims.js';
 import { admit, layered } from '../instance-admission.js';
@@ -52,6 +42,10 @@ import { admit, layered } from '../instance-admission.js';
 export interface ValidateResult {
   readonly UnknownVolumes: readonly UnknownVolume[] | null;
   readonly DependencyErrors: readonly string[] | null;
+  /** Where `backup.yaml` and the pool disagree, and what recovery makes of it. Incus lacks this field and the next. */
+  readonly Assumptions?: readonly string[];
+  /** Volumes that cannot be recovered, each with the reason. They stay in their pools. */
+  readonly Skipped?: readonly string[];
 }
 
 interface UnknownVolume {
@@ -62,12 +56,16 @@ interface UnknownVolume {
   readonly pool: string;
 }
 
-/** An instance as it will be in the database again. */
-interface Recovered {
-  readonly pool: ScannedPool;
-  readonly found: FoundInstance;
-  readonly instance: NewInstance;
-  readonly profiles: readonly ProfileRecord[];
+type Found = FoundInstance | FoundVolume;
+
+/** The rows of one volume were refused: the transaction is repeated without it. */
+class Refused extends Error {
+  constructor(
+    readonly found: Found,
+    readonly fault: Fault,
+  ) {
+    super(fault.message);
+  }
 }
 
 /** `incus admin recover`: makes rows anew for what lies on pools and is not in the database. */
@@ -94,34 +92,89 @@ export class RecoverService {
     }
   }
 
-  /** All rows at once, or none. @returns What is missing, as {@link validate}, when something is; undefined when it is done. */
+  /**
+   * Writes the rows of everything that can be recovered, in one transaction.
+   * @returns What is missing, as {@link validate}, when something is; undefined when it is done.
+   * @throws Fault naming the volumes that were found and then refused. The others are recovered.
+   */
   async import(caller: Caller, pools: readonly RecoverPool[]): Promise<ValidateResult | undefined> {
     const scanned = await this.scanAll(pools);
-    const instances: Recovered[] = [];
+    const refused = new Map<Found, Fault>();
+    let instances: readonly Recovered[];
     try {
       const result = this.store.readNow((view) => this.describe(view, scanned));
       if (result.DependencyErrors !== null) {
         await leaveAll(scanned);
         return result;
       }
-      instances.push(...this.store.readNow((view) => scanned.flatMap((pool) => this.plan(view, pool))));
-      for (const { driver, spec, volumes } of scanned)
-        for (const found of volumes) await driver.admitVolume?.(spec, refOf({ type: 'custom', ...found }));
-      await this.store.transaction(async (tx) => {
-        for (const pool of scanned) if (!pool.isKnown) await this.insertPool(tx, caller, pool);
-        const attached = instances.flatMap(({ found }) => [...new Set(volumesOf(tx, found).map(textOf))]);
-        for (const pool of scanned)
-          for (const volume of pool.volumes) if (volume.kind === 'custom') await this.insertVolume(tx, caller, pool, volume, attached);
-        for (const one of instances) await this.insertInstance(tx, caller, one);
-      });
+      instances = await this.insertAll(caller, scanned, await this.admitAll(scanned, refused), refused);
+      // Clients of Incus do not show these.
+      for (const assumption of result.Assumptions ?? []) this.log.warn({ assumption }, 'backup.yaml did not match the pool');
+      for (const reason of result.Skipped ?? []) this.log.warn({ reason }, 'could not recover a volume');
     } catch (error) {
       await leaveAll(scanned);
       throw error;
     }
     // They are mounted, whatever was wrong with pools of these names before.
     for (const { isKnown, spec } of scanned) if (!isKnown) this.mounts.setAvailable(spec.name);
-    for (const one of instances) await this.bringBack(one);
-    return undefined;
+    const failures = [...refused.values()];
+    for (const one of instances) failures.push(...(await this.bringBack(one)));
+    const [first] = failures;
+    if (first === undefined) return undefined;
+    const rest = scanned.flatMap(({ volumes }) => volumes).length > failures.length ? ['All other volumes were recovered'] : [];
+    throw new Fault(first.kind, [...failures.map(({ message }) => message), ...rest].join('\n'));
+  }
+
+  /** @param refused Gets the volumes that are unsafe or invalid. @returns The other instances, originals before their copies. */
+  private async admitAll(scanned: readonly ScannedPool[], refused: Map<Found, Fault>): Promise<Recovered[]> {
+    const instances: Recovered[] = [];
+    for (const pool of scanned) {
+      for (const found of pool.volumes) {
+        try {
+          const planned = found.kind === 'instance' ? [this.store.readNow((view) => this.plan(view, pool, found))] : [];
+          await pool.driver.admitVolume?.(pool.spec, refOf({ type: 'custom', ...found }));
+          instances.push(...planned);
+        } catch (error) {
+          refused.set(found, failedRecord(found, error));
+        }
+      }
+    }
+    return instances.sort((a, b) => Number(b.found.isOriginal) - Number(a.found.isOriginal));
+  }
+
+  /** @param refused Left out; gets the volumes whose rows the database refuses. @returns The instances that were written. */
+  private async insertAll(
+    caller: Caller,
+    scanned: readonly ScannedPool[],
+    planned: readonly Recovered[],
+    refused: Map<Found, Fault>,
+  ): Promise<readonly Recovered[]> {
+    for (;;) {
+      const instances = planned.filter(({ found }) => !refused.has(found));
+      try {
+        await this.store.transaction(async (tx) => {
+          for (const pool of scanned) if (!pool.isKnown) await this.insertPool(tx, caller, pool);
+          const attached = planned.flatMap(({ found }) => [...new Set(volumesOf(tx, found).map(textOf))]);
+          for (const pool of scanned)
+            for (const found of pool.volumes)
+              if (found.kind === 'custom' && !refused.has(found))
+                await blaming(found, this.insertVolume(tx, caller, pool, found, attached));
+          for (const one of instances) {
+            // A move between pools that a crash interrupted leaves the instance in both.
+            if (findInstance(tx, one.found.project, one.found.name) !== undefined)
+              throw new Refused(
+                one.found,
+                failedRecord(one.found, conflict(`Pool ${quote(one.pool.spec.name)} has a second volume of this name`)),
+              );
+            await blaming(one.found, insertRecovered(tx, caller, one));
+          }
+        });
+        return instances;
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error;
+        refused.set(error.found, error.fault);
+      }
+    }
   }
 
   private async scanAll(pools: readonly RecoverPool[]): Promise<readonly ScannedPool[]> {
@@ -142,8 +195,7 @@ export class RecoverService {
     const onPools = new Set(
       scanned.flatMap((pool) => pool.volumes.flatMap((one) => (one.kind === 'custom' ? [textOf(keyOf(view, pool, one))] : []))),
     );
-    for (const { spec, volumes: found, problems } of scanned) {
-      for (const problem of problems) errors.add(problem);
+    for (const { spec, volumes: found } of scanned) {
       for (const volume of found) {
         for (const error of missingFor(view, volume, onPools)) errors.add(error);
         volumes.push({
@@ -155,40 +207,44 @@ export class RecoverService {
         });
       }
     }
-    return { UnknownVolumes: volumes.length === 0 ? null : volumes, DependencyErrors: errors.size === 0 ? null : [...errors] };
+    const skipped = scanned.flatMap(({ problems }) => problems);
+    // Clients of Incus show only these errors, and ask until there are none: so only when they block nothing.
+    if (volumes.length === 0 && scanned.every(({ isKnown }) => isKnown)) for (const problem of skipped) errors.add(problem);
+    const assumptions = scanned.flatMap((pool) => pool.volumes.flatMap(assumptionsOf));
+    return {
+      UnknownVolumes: volumes.length === 0 ? null : volumes,
+      DependencyErrors: errors.size === 0 ? null : [...errors],
+      ...(assumptions.length === 0 ? {} : { Assumptions: assumptions }),
+      ...(skipped.length === 0 ? {} : { Skipped: skipped }),
+    };
   }
 
-  private plan(view: View, pool: ScannedPool): Recovered[] {
-    return pool.volumes.flatMap((found) => {
-      if (found.kind !== 'instance') return [];
-      const { container } = found.config;
-      const project = getProject(view, found.project);
-      const profileProject = effectiveProject(view, project.name, 'profiles');
-      const profiles = container.profiles.map((name) => getProfile(view, profileProject, name));
-      const devices = withRootDisk(container, { pool: pool.spec.name, profiles });
-      const own = { config: withOwnIdentity(view, container.config), devices };
-      try {
-        const judged = { project: project.name, name: found.name, type: found.type, nodeId: this.thisMember.id };
-        admit(view, this.checks, { ...judged, ...layered(own, expand(own, profiles)) }, { knownDevices: own.devices, together: [] });
-      } catch (error) {
-        throw failedRecord(found, error);
-      }
-      const instance: NewInstance = {
-        project,
-        profileProject,
-        nodeId: this.thisMember.id,
-        name: found.name,
-        type: found.type,
-        architecture: architectureId(container.architecture === '' ? architectureOfNode(process.arch) : container.architecture),
-        ephemeral: container.ephemeral,
-        description: container.description,
-        createdAt: container.createdAt ?? new Date().toISOString(),
-        config: { ...own.config, 'volatile.uuid': own.config['volatile.uuid'] || randomUUID() },
-        devices,
-        profiles: container.profiles,
-      };
-      return [{ pool, found, instance, profiles }];
-    });
+  /** @throws Fault for an invalid configuration */
+  private plan(view: View, pool: ScannedPool, found: FoundInstance): Recovered {
+    const { container } = found.config;
+    const project = getProject(view, found.project);
+    const profileProject = effectiveProject(view, project.name, 'profiles');
+    const profiles = container.profiles.map((name) => getProfile(view, profileProject, name));
+    const own = { config: container.config, devices: withRootDisk(container, { pool: pool.spec.name, profiles }) };
+    const expanded = expand(own, profiles);
+    const judged = { project: project.name, name: found.name, type: found.type, nodeId: this.thisMember.id };
+    // Unlike in a backup, which any client can upload, the numbers of keys and of devices may be above today's limits.
+    const stored = Object.fromEntries(Object.entries(own.config).map(([key, value]) => [key, isUserKey(key) ? value : '']));
+    admit(
+      view,
+      this.checks,
+      { ...judged, ...layered(own, expanded) },
+      { stored, knownDevices: expanded.devices, isArriving: true, together: [] },
+    );
+    const instance: NewInstance = {
+      ...{ ...judged, ...own, project, profileProject },
+      architecture: architectureId(container.architecture === '' ? architectureOfNode(process.arch) : container.architecture),
+      ephemeral: container.ephemeral,
+      description: container.description,
+      createdAt: container.createdAt ?? new Date().toISOString(),
+      profiles: container.profiles,
+    };
+    return { pool, found, instance, profiles, spareUuid: randomUUID() };
   }
 
   /** As an instance on it says it was, because that is more than the operator had to say. */
@@ -219,75 +275,32 @@ export class RecoverService {
     tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
   }
 
-  private async insertInstance(tx: Tx, caller: Caller, { pool, found, instance, profiles }: Recovered): Promise<void> {
-    const { config, name, type } = found;
-    const instanceId = await insertInstance(tx, instance).catch((error: unknown) => {
-      throw error instanceof Fault ? failedRecord(found, error) : error;
-    });
-    if (config.container.lastUsedAt !== undefined) await touchInstance(tx, instanceId, config.container.lastUsedAt);
-    for (const snapshot of config.snapshots) {
-      await insertInstanceSnapshot(tx, {
-        instanceId,
-        name: snapshot.name,
-        createdAt: snapshot.createdAt ?? instance.createdAt,
-        expiresAt: snapshot.expiresAt,
-        stateful: snapshot.stateful,
-        description: snapshot.description,
-        config: adoptedConfig(snapshot.config, instance.config),
-        devices: withRootDisk(snapshot, { pool: pool.spec.name, profiles }),
-      });
-    }
-    const key = { pool: pool.spec.name, project: instance.project.name, type, name, nodeId: this.thisMember.id };
-    const { volume, volumeSnapshots } = config;
-    await insertStorageVolume(tx, {
-      ...key,
-      contentType: INSTANCE_TYPES[type].volumeContent,
-      description: volume?.description ?? '',
-      createdAt: volume?.createdAt ?? instance.createdAt,
-      config: this.knownConfig(pool, type, volume?.config ?? {}),
-    });
-    const { id: volumeId } = getStorageVolume(tx, key);
-    for (const { name: snapshotName, createdAt } of config.snapshots) {
-      const described = volumeSnapshots.get(snapshotName);
-      await insertVolumeSnapshot(tx, {
-        volumeId,
-        name: snapshotName,
-        description: described?.description ?? '',
-        createdAt: described?.createdAt ?? createdAt ?? instance.createdAt,
-        expiresAt: undefined,
-        config: this.knownConfig(pool, type, described?.config ?? {}),
-      });
-    }
-    const context = { type, 'storage-pool': pool.spec.name };
-    tx.emit(eventOf(caller, 'instance-created', { project: instance.project.name, name }, context));
-  }
-
-  /** @throws Fault for a configuration that the pool does not take */
-  private knownConfig(
-    { driver }: ScannedPool,
-    type: InstanceType,
-    config: Readonly<Record<string, string>>,
-  ): Readonly<Record<string, string>> {
-    driver.validateVolume(type, config);
-    return config;
-  }
-
-  /** Links, limits, and that it runs when it runs. What fails here is for the operator to see; the rows are there. */
-  private async bringBack({ found }: Recovered): Promise<void> {
+  /** Links, limits, and that it runs when it runs. @returns What failed; the rows stay. */
+  private async bringBack({ found }: Recovered): Promise<Fault[]> {
     const instance: InstanceRecord = this.store.readNow((view) => getInstance(view, found.project, found.name));
     try {
       await this.relinks.relink(this.specs.volumeOf(instance));
       await this.recovery.findAgain(instance);
+      return [];
     } catch (error) {
       this.log.error({ err: error, instance: found.name, project: found.project }, 'could not recover an instance completely');
-      const what = `Failed importing instance ${quote(found.name)} in project ${quote(found.project)}`;
-      throw error instanceof Fault ? faultFrom(what, error) : error;
+      return [faultFrom(`Failed importing instance ${quote(found.name)} in project ${quote(found.project)}`, error)];
     }
   }
 }
 
-const failedRecord = ({ name, project }: FoundInstance, cause: unknown): Fault =>
-  faultFrom(`Failed creating instance ${quote(name)} record in project ${quote(project)}`, cause);
+const failedRecord = ({ kind, name, project }: Found, cause: unknown): Fault =>
+  faultFrom(`Failed creating ${kind === 'custom' ? 'volume' : 'instance'} ${quote(name)} record in project ${quote(project)}`, cause);
+
+const blaming = (found: Found, insertion: Promise<void>): Promise<void> =>
+  insertion.catch((error: unknown) => {
+    throw error instanceof Fault ? new Refused(found, failedRecord(found, error)) : error;
+  });
+
+const assumptionsOf = (found: Found): string[] =>
+  found.kind === 'custom'
+    ? []
+    : found.assumptions.map((text) => `Instance ${quote(found.name)} in project ${quote(found.project)}: ${text}`);
 
 /** The custom volumes that an instance had, as its description says. */
 const volumesOf = (view: View, { project, config }: FoundInstance): VolumeKey[] =>
@@ -316,7 +329,7 @@ async function leaveAll(scanned: readonly ScannedPool[]): Promise<void> {
  * What the database must have before a volume can have its rows, in the contract's words.
  * @param onPools The custom volumes that are recovered with it.
  */
-function missingFor(view: View, volume: FoundInstance | FoundVolume, onPools: ReadonlySet<string>): string[] {
+function missingFor(view: View, volume: Found, onPools: ReadonlySet<string>): string[] {
   if (findProject(view, volume.project) === undefined) return [`Project ${quote(volume.project)}`];
   if (volume.kind === 'custom') return [];
   const { profiles, expandedDevices } = volume.config.container;

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { parse, stringify } from 'yaml';
@@ -78,6 +78,14 @@ describe('the description in a volume', () => {
     expect(await described()).toMatchObject({ container: { config: { 'user.a': 'd' } } });
   });
 
+  test('is written before the daemon stops', async () => {
+    await slice.ok('PATCH', '/1.0/instances/c', { config: { 'user.a': 'last' } });
+    await slice.stop();
+    const text = readFileSync(place('containers', 'c', 'backup.yaml'), 'utf8');
+    slice = await DaemonSlice.start(slice.dir);
+    expect(text).toContain('user.a: last');
+  });
+
   test('goes on when the disk has no room to note that it was written', async () => {
     const note = jest.spyOn(slice.local, 'setDescribedRevision').mockImplementationOnce(() => {
       throw new Error('database or disk is full');
@@ -100,6 +108,86 @@ describe('the description in a volume', () => {
     expect(volume.description).toBe('Auto repaired');
     expect(slice.local.pendingPatches()).toEqual([]);
     expect(await done('PUT', '/1.0/instances/c/state', { action: 'start' })).toBe('');
+  });
+});
+
+describe('recovery after a crash', () => {
+  const file = (): string => place('containers', 'c', 'backup.yaml');
+  const instance = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}`);
+  const snapshots = (): Promise<InstanceSnapshot[]> => slice.ok('GET', '/1.0/instances/c/snapshots?recursion=1');
+  /** Makes changes that never reach `backup.yaml`, loses the rows, and recovers. @returns What recovery assumed. */
+  async function crashDuring(changes: () => Promise<void>, text?: string): Promise<string> {
+    await slice.get(DescriptionKeeper).settled();
+    const stale = text ?? readFileSync(file(), 'utf8');
+    await changes();
+    await lose('instances', 'storage_volumes');
+    rmSync(file());
+    writeFileSync(file(), stale);
+    const { Assumptions: assumptions = [] } = await validate();
+    expect(await recover()).toEqual({});
+    return assumptions.join('\n');
+  }
+
+  test('a snapshot that the file lacks gets the configuration stored in it, and one that is gone is dropped', async () => {
+    const assumed = await crashDuring(async () => {
+      await slice.ok('PATCH', '/1.0/instances/c', { config: { 'user.a': 'later' } });
+      await slice.get(DescriptionKeeper).settled();
+      expect(await done('POST', '/1.0/instances/c/snapshots', { name: 's1' })).toBe('');
+      expect(await done('DELETE', '/1.0/instances/c/snapshots/s0')).toBe('');
+    });
+    expect(assumed).toMatch(/Snapshot "s0" is not in the pool.*\n.*Snapshot "s1" is not in backup.yaml/);
+    expect(await snapshots()).toMatchObject([{ name: 's1', config: { 'user.a': 'later' } }]);
+    expect(await done('PUT', '/1.0/instances/c', { restore: 's1' })).toBe('');
+  });
+
+  test('a renamed snapshot stays older than later ones', async () => {
+    expect(await done('POST', '/1.0/instances/c/snapshots', { name: 's1' })).toBe('');
+    await crashDuring(async () => expect(await done('POST', '/1.0/instances/c/snapshots/s0', { name: 'z' })).toBe(''));
+    expect((await snapshots()).map(({ name }) => name)).toEqual(['z', 's1']);
+  });
+
+  test('an empty file is replaced by that of the newest snapshot', async () => {
+    const assumed = await crashDuring(async () => expect(await done('POST', '/1.0/instances/c/snapshots', { name: 's1' })).toBe(''), '');
+    expect(assumed).toContain('Using the one in snapshot "s1"');
+    expect(await instance('c')).toMatchObject({ description: 'said', config: { 'user.a': 'b' } });
+    expect((await snapshots()).map(({ name }) => name)).toEqual(['s0', 's1']);
+  });
+
+  test('an instance without any file gets the default profile, and starts', async () => {
+    mkdirSync(place('containers', 'new', 'rootfs'), { recursive: true });
+    expect((await validate()).Assumptions).toEqual([expect.stringContaining('Using the profile "default"')]);
+    await recover();
+    expect(await done('PUT', '/1.0/instances/new/state', { action: 'start' })).toBe('');
+  });
+
+  test('a copy with the file of its original gets its own name and identity', async () => {
+    const uuid = (await instance('c')).config['volatile.uuid'];
+    await lose('instances', 'storage_volumes');
+    cpSync(place('containers', 'c'), place('containers', 'a'), { recursive: true });
+    expect((await validate()).Assumptions).toContainEqual(expect.stringMatching(/^Instance "a" .* names instance "c"/));
+    await recover();
+    const [original, copy] = [(await instance('c')).config, (await instance('a')).config];
+    expect([original['volatile.uuid'], copy['user.a']]).toEqual([uuid, 'b']);
+    expect([uuid, undefined]).not.toContain(copy['volatile.uuid']);
+  });
+
+  test('a moved instance is recovered in the pool that has it', async () => {
+    const read = await described();
+    const moved = stringify({ ...read, pool: { name: 'former', driver: 'zfs' }, volume: { config: { 'zfs.use_refquota': 'true' } } });
+    expect(await crashDuring(async () => undefined, moved)).toMatch(/names pool "former".*\n.*"zfs.use_refquota"/);
+    expect((await instance('c')).expanded_devices?.['root']?.['pool']).toBe('pool');
+  });
+
+  test('an instance that is refused is named, and the others are recovered', async () => {
+    const read = await described();
+    await lose('instances', 'storage_volumes');
+    mkdirSync(place('containers', 'a', 'rootfs'), { recursive: true });
+    const devices = { d: { type: 'disk', path: '/d', pool: 'pool', source: 'gone' } };
+    writeFileSync(place('containers', 'a', 'backup.yaml'), stringify({ ...read, container: { ...read['container'], name: 'a', devices } }));
+    const { error } = await slice.ask('POST', '/internal/recover/import', known);
+    rmSync(place('containers', 'a'), { recursive: true });
+    expect(error).toMatch(/^Failed creating instance "a" record .*\nAll other volumes were recovered$/);
+    expect(await slice.ok('GET', '/1.0/instances')).toEqual(['/1.0/instances/c']);
   });
 });
 
@@ -169,12 +257,8 @@ describe('recovery', () => {
   });
 
   test.each<[string, (description: Record<string, Record<string, unknown>>) => void, string]>([
-    ['another name', (read) => void (read['container'] = { ...read['container'], name: 'x' }), 'a different instance name'],
-    ['another pool', (read) => void (read['pool'] = { ...read['pool'], name: 'x' }), 'pool name mismatch'],
-    ['another driver', (read) => void (read['pool'] = { ...read['pool'], driver: 'x' }), 'pool driver mismatch'],
-    ['no volume', (read) => void delete read['volume'], 'no volume information'],
     ['no instance', (read) => void delete read['container'], 'no instance information'],
-    ['no snapshots', (read) => void delete read['snapshots'], 'snapshot inconsistency: Snapshot count in backup config (0)'],
+    ['another type', (read) => void (read['container'] = { ...read['container'], type: 'virtual-machine' }), 'different instance type'],
     [
       'a key that no instance may have',
       (read) => void (read['container'] = { ...read['container'], config: { 'limits.memory': 'a lot' } }),
@@ -212,19 +296,23 @@ describe('recovery', () => {
     await recover();
   });
 
-  test('tells of everything on a pool that is damaged, by name, and of the rest', async () => {
+  test('names every damaged volume, and recovers the others', async () => {
     await lose('instances', 'storage_volumes');
     for (const name of ['broken', 'empty']) mkdirSync(place('containers', name));
     writeFileSync(place('containers', 'broken', 'backup.yaml'), ': : {');
     for (const folder of [place('containers', 'not a name'), place('custom', 'default_')]) mkdirSync(folder);
-    const { UnknownVolumes: volumes, DependencyErrors: errors } = await validate();
-    expect(volumes?.map(({ name }) => name)).toContain('c');
-    expect([...(errors ?? [])].sort()).toEqual([
-      expect.stringMatching(/^Instance "broken" in project "default": Could not parse/),
-      expect.stringMatching(/^Instance "empty" in project "default": Failed parsing backup file/),
+    const { UnknownVolumes: volumes, DependencyErrors: errors, Skipped: skipped = [] } = await validate();
+    expect([volumes?.map(({ name }) => name), errors]).toEqual([['c'], null]);
+    expect([...skipped].sort()).toEqual([
+      expect.stringMatching(/^Instance "broken" in project "default": .*Could not parse.* remove the file/),
+      expect.stringMatching(/^Instance "empty" in project "default": .* missing a rootfs/),
       expect.stringMatching(/^Instance "not a name" in project "default": Invalid instance name/),
       expect.stringMatching(/^Volume "" in project "default": /),
     ]);
+    await recover();
+    await slice.ok('GET', '/1.0/instances/c');
+    // Now they block nothing, and clients of Incus get to see them.
+    expect((await validate()).DependencyErrors).toEqual(skipped);
     for (const name of ['broken', 'empty', 'not a name']) rmSync(place('containers', name), { recursive: true });
     rmSync(place('custom', 'default_'), { recursive: true });
     await recover();
