@@ -1,6 +1,7 @@
 /** What `incus admin init --preseed` reads. Only the client knows this shape; it never travels as one request. Fields are in the order of the contract. */
 
-import type { ClusterPut } from './cluster.js';
+import type { CertificatesPost } from './certificate.js';
+import type { ClusterGroupsPost, ClusterPut } from './cluster.js';
 import type { NetworksPost } from './network.js';
 import type { ProfilesPost } from './profile.js';
 import type { ProjectsPost } from './project.js';
@@ -35,5 +36,7 @@ export interface InitClusterPreseed extends ClusterPut {
 
 /** The whole preseed document. */
 export interface InitPreseed extends InitLocalPreseed {
+  certificates?: CertificatesPost[] | null;
+  cluster_groups?: ClusterGroupsPost[] | null;
   cluster: InitClusterPreseed | null;
 }

@@ -1,6 +1,7 @@
 import { ConnectError, IncusError } from './api-error.js';
 import { type ClientOptions, IncusClient } from './incus-client.js';
 import { Incus } from './incus.js';
+import { bareToken } from './token-text.js';
 import { defaultUnixAddress, UnixTransport, whyNoSocket } from './unix-transport.js';
 
 /** Who we are to servers. Make one with createIdentity(), keep it, and guard the key. */
@@ -73,7 +74,7 @@ export async function connectWithToken(token: string, identity: Identity): Promi
       if (shown.fingerprint !== told.fingerprint) throw new ConnectError(`${url} is not the server that issued the token`);
       const address = { url, identity, serverCertificate: shown.pem };
       const incus = await connect(address);
-      await incus.client.post('/1.0/certificates', { trust_token: token, type: 'client' });
+      await incus.client.post('/1.0/certificates', { trust_token: bareToken(token), type: 'client' });
       return { incus, address };
     } catch (error) {
       // Only where nobody answers another address may help; a refused token stays refused.

@@ -14,7 +14,15 @@ export interface EventContents {
 }
 
 /** An event of one of the types, which tells them apart. */
-export type EventOf<T extends EventType> = { [K in T]: Event & { type: K; metadata: EventContents[K] } }[T];
+export type EventOf<T extends EventType> =
+  | { [K in T]: Event & { type: K; metadata: Castable<EventContents[K]> } }[T]
+  | (DefaultEventType extends T ? Undelivered<Exclude<EventType, T>> : never);
+
+/** Programs written for untyped events cast `metadata` to a record. */
+type Castable<Content> = Content | (Content & Record<string, unknown>);
+
+/** Programs written for untyped events compare `type` with types that the default feed never delivers. */
+type Undelivered<T> = T extends EventType ? Event & { type: T; metadata: never } : never;
 
 export interface FeedOptions<T extends EventType = EventType> {
   /** `lifecycle` and `operation` when absent. */

@@ -1,13 +1,14 @@
 import type { ClusterMemberJoinToken } from '@incus/api/cluster.js';
 import { ZERO_TIME } from '@incus/api/envelope.js';
 import type { Operation } from '@incus/api/operation.js';
+import { bareToken } from './token-text.js';
 import { goType } from './trust-token.js';
 
 /** Reads the base64 text handed out by `cluster add`, or says what is wrong with it. */
 export function decodeJoinToken(text: string): ClusterMemberJoinToken | string {
   let token: Partial<ClusterMemberJoinToken>;
   try {
-    token = JSON.parse(Buffer.from(text, 'base64').toString()) as Partial<ClusterMemberJoinToken>;
+    token = JSON.parse(Buffer.from(bareToken(text), 'base64').toString()) as Partial<ClusterMemberJoinToken>;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }

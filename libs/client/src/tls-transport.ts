@@ -7,7 +7,6 @@ import { withoutBrackets } from '@incus/base/host-port.js';
 import { ConnectError } from './api-error.js';
 import { exchange, exchangeUpgrade } from './http-exchange.js';
 import type { Starter } from './http-exchange.js';
-import { lostConnectionText } from './lost-connection.js';
 import type { Transport, TransportRequest, Upgraded } from './transport.js';
 import { systemAuthorities } from './web/authorities.js';
 
@@ -30,7 +29,7 @@ export function tlsFailureText(url: string, host: string, port: number, error: N
       return `${verb} "${url}": lookup ${host}: no such host`;
     case 'ECONNRESET':
     case 'EPIPE':
-      return `${verb} "${url}": ${lostConnectionText(`the server ${host} (port ${port})`)}`;
+      return `${verb} "${url}": the server ${host} closed the connection without a reply`;
     default:
       return `${verb} "${url}": ${error.message}`;
   }

@@ -1,5 +1,6 @@
 import { ZERO_TIME } from '@incus/api/envelope.js';
 import type { Operation } from '@incus/api/operation.js';
+import { bareToken } from './token-text.js';
 
 /** What a trust token says: where the server is, how to recognise it, and the secret that makes it trust us. */
 export interface TrustToken {
@@ -11,7 +12,8 @@ export interface TrustToken {
 }
 
 /** Reads the base64 text handed out by `config trust add`; undefined when it is not one. */
-export function decodeTrustToken(text: string): TrustToken | undefined {
+export function decodeTrustToken(given: string): TrustToken | undefined {
+  const text = bareToken(given);
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(text) || text.length % 4 !== 0) return undefined;
   let token: Partial<TrustToken>;
   try {

@@ -11,7 +11,7 @@ const INTERRUPTS_MAX = 3;
 const WARNING_MS = 5000;
 
 /** Opens the event stream that progress needs; nothing when nobody looks, or when the server does not let us. */
-async function eventsFor(client: IncusClient, progress: Progress): Promise<EventStream | undefined> {
+export async function eventsFor(client: IncusClient, progress: Progress): Promise<EventStream | undefined> {
   if (!progress.visible) return undefined;
   try {
     return await client.events({ types: ['operation'] });
@@ -21,25 +21,33 @@ async function eventsFor(client: IncusClient, progress: Progress): Promise<Event
   }
 }
 
+interface OperationRequest {
+  readonly method: string;
+  readonly url: string;
+  readonly body?: unknown;
+  readonly options?: CallOptions;
+}
+
 /**
  * Starts background work and waits for its end, showing its progress. Ctrl-C cancels it.
  *
  * @throws OperationError when it fails.
  */
-export async function runOperation(
-  client: IncusClient,
-  progress: Progress,
-  request: { readonly method: string; readonly url: string; readonly body?: unknown; readonly options?: CallOptions },
-): Promise<Operation> {
-  const events = await eventsFor(client, progress);
+export async function runOperation(client: IncusClient, progress: Progress, request: OperationRequest, wait = waitFor): Promise<Operation> {
+  let events: EventStream | undefined;
   try {
+    events = await eventsFor(client, progress);
     const operation = await client.operation(request.method, request.url, request.body, { ...request.options, events });
-    return await waitFor(operation, progress);
+    return await wait(operation, progress);
   } finally {
     events?.close();
     progress.done();
   }
 }
+
+/** Like runOperation(), for work that the server cannot cancel: Ctrl-C ends the client, and the work continues. */
+export const watchOperation = (client: IncusClient, progress: Progress, request: OperationRequest): Promise<Operation> =>
+  runOperation(client, progress, request, (operation) => operation.wait().finally(operation.onUpdate(progress.updateFrom)));
 
 /** Waits for work that was started; Ctrl-C cancels it. The progress line is left to the caller to finish. */
 export function waitFor(operation: RunningOperation, progress: Progress): Promise<Operation> {

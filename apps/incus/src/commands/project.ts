@@ -43,8 +43,7 @@ incus project create p1 < config.yaml
   async run({ cli, args, flags }) {
     const input = await yamlFromStdin<ProjectPut>('ProjectPut');
     const { client, names } = await locate(KIND, cli, args);
-    // What standard input says goes before the flags altogether, as in stock.
-    const config = input.config ?? pairsOf(flags.config ?? [], (entry) => `Bad key=value pair: ${quoted(entry)}`);
+    const config = { ...input.config, ...pairsOf(flags.config ?? [], (entry) => `Bad key=value pair: ${quoted(entry)}`) };
     const description = flags.description || (input.description ?? '');
     await client.post('/1.0/projects', { config, description, name: names[0]! });
     if (!cli.quiet) printLine(`Project ${names[0]!} created`);

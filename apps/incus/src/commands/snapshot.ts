@@ -3,11 +3,14 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';
+import { ifFound } from '../cli/if-found.js';
+import { watchOperation } from '../cli/wait.js';
 import { readLine } from '../input/ask.js';
 import { splitOnce } from '../input/key-values.js';
 import type { Column } from '../output/columns.js';
 import { parseColumns, rowsOf, yesNo } from '../output/columns.js';
 import { isZeroTime, localDateOrEmpty } from '../output/dates.js';
+import { Progress } from '../output/progress.js';
 import { checkListFormat, printListing, yamlOf } from '../output/render.js';
 import { print } from '../output/stdio.js';
 import { yamlFromStdin } from './objects/create.js';
@@ -46,16 +49,12 @@ incus snapshot create u1 snap0 < config.yaml
     if (name.includes('/') && args[1] !== undefined) throw new Error(`Invalid instance name: ${name}`);
     const snapshot = args[1] ?? inName;
     const client = await cli.server(remote);
-    if (flags.reuse && snapshot !== '') {
-      const exists = await client.get(snapshotUrl(instance, snapshot)).then(
-        () => true,
-        () => false, // nothing in the way
-      );
-      if (exists) await removeSnapshot(client, instance, snapshot);
-    }
+    if (flags.reuse && snapshot !== '' && (await ifFound(client.get(snapshotUrl(instance, snapshot)))) !== undefined)
+      await removeSnapshot(client, instance, snapshot);
     const expiry = isZeroTime(input.expires_at) ? null : input.expires_at;
     const body = { name: snapshot, stateful: flags.stateful, expires_at: flags['no-expiry'] ? ZERO_TIME : expiry };
-    await (await client.operation('POST', path`/1.0/instances/${instance}/snapshots`, body)).wait();
+    const url = path`/1.0/instances/${instance}/snapshots`;
+    await watchOperation(client, Progress.timed(cli.quiet, 'Creating snapshot'), { method: 'POST', url, body });
   },
 });
 
@@ -146,7 +145,8 @@ With --stateful, the running state is restored as well.`,
       stateful: flags.stateful,
       description: '',
     };
-    await (await client.operation('PUT', path`/1.0/instances/${name}`, body)).wait();
+    const url = path`/1.0/instances/${name}`;
+    await watchOperation(client, Progress.timed(cli.quiet, 'Restoring snapshot'), { method: 'PUT', url, body });
   },
 });
 

@@ -1,6 +1,12 @@
 import type { ClientOptions } from '@incus/client/incus-client.js';
+import { clearProgress } from '../output/progress.js';
 import { printWarning } from '../output/stdio.js';
 import { USER_AGENT } from '../version.js';
 
+function onWarning(text: string): void {
+  clearProgress();
+  printWarning(text);
+}
+
 /** Options for every connection that the command line makes. */
-export const CLIENT_OPTIONS: ClientOptions = { userAgent: USER_AGENT, onWarning: printWarning };
+export const CLIENT_OPTIONS: ClientOptions = { userAgent: USER_AGENT, onWarning };

@@ -1,5 +1,4 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { decodeText } from '@incus/base/text-encoding.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
 import { USER_AGENT } from '../version.js';
@@ -11,7 +10,10 @@ import { RememberingTransport } from './remembered-reads.js';
 import { SlowAnswers } from './slow-answers.js';
 import { socketAddress } from './socket-address.js';
 
-const readText = (path: string): string | undefined => (existsSync(path) ? decodeText(readFileSync(path), path) : undefined);
+/** A certificate or key as PEM, however it was saved. Undefined if there is no such file. */
+async function readPem(path: string): Promise<string | undefined> {
+  return existsSync(path) ? (await import('@incus/client/pem-file.js')).pemTextOf(readFileSync(path), path) : undefined;
+}
 
 /** Reports slow replies, and with `--debug` every request. */
 const observed = (config: ClientConfig, transport: Transport): Transport =>
@@ -37,15 +39,15 @@ async function tlsClient(config: ClientConfig, name: string, remote: Remote, pro
   ]);
   const base = config.clientCertificateBase(name);
   const withCertificate = remote.protocol === 'incus' && remote.authType !== 'oidc';
-  const clientCertificate = withCertificate ? readText(`${base}.crt`) : undefined;
-  const clientKey = withCertificate ? readText(`${base}.key`) : undefined;
+  const clientCertificate = withCertificate ? await readPem(`${base}.crt`) : undefined;
+  const clientKey = withCertificate ? await readPem(`${base}.key`) : undefined;
   if (clientCertificate !== undefined && clientKey !== undefined)
     checkKeyPair({ pem: clientCertificate, name: `${base}.crt` }, { pem: clientKey, name: `${base}.key` }, Date.now());
   const transport = new TlsTransport(remote.addr, {
-    serverCertificate: readText(config.serverCertificatePath(name)),
+    serverCertificate: await readPem(config.serverCertificatePath(name)),
     clientCertificate,
     clientKey,
-    authority: withCertificate ? readText(`${base}.ca`) : undefined,
+    authority: withCertificate ? await readPem(`${base}.ca`) : undefined,
   });
   const shown = remote.authType === 'oidc' ? await withLogin(config, name, transport) : transport;
   return new IncusClient(accepting(config, observed(config, shown)), { ...CLIENT_OPTIONS, project });
@@ -64,7 +66,7 @@ async function streamsClient(config: ClientConfig, name: string, remote: Remote,
     import('@incus/client/web/web-client.js'),
     import('./document-cache.js'),
   ]);
-  const certificate = readText(config.serverCertificatePath(name)) ?? '';
+  const certificate = (await readPem(config.serverCertificatePath(name))) ?? '';
   const web = new WebClient({ certificate, userAgent: USER_AGENT });
   const client = new SimplestreamsClient(web, remote.addr, cacheDir === undefined ? undefined : new DocumentFiles(cacheDir));
   return new IncusClient(observed(config, new SimplestreamsTransport(client, certificate)), CLIENT_OPTIONS);

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { decodeText } from '@incus/base/text-encoding.js';
 
 /** Of a person who logged in: fields as stock clients keep them, for both may be used in turn. */
 export interface OidcTokens {
@@ -16,7 +17,13 @@ export class OidcTokenFile {
   constructor(private readonly path: string) {}
 
   read(): OidcTokens {
-    return existsSync(this.path) ? (JSON.parse(readFileSync(this.path, 'utf8')) as OidcTokens) : { access_token: '' };
+    if (!existsSync(this.path)) return { access_token: '' };
+    const text = decodeText(readFileSync(this.path), this.path);
+    try {
+      return JSON.parse(text) as OidcTokens;
+    } catch (error) {
+      throw new Error(`${this.path} is not valid JSON. Delete the file to log in again`, { cause: error });
+    }
   }
 
   /** Replaces the file in one step, readable by its owner only. */

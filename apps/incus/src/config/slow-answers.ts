@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Transport, TransportRequest, Upgraded } from '@incus/client/transport.js';
+import { clearProgress } from '../output/progress.js';
 import { printErrorLine } from '../output/stdio.js';
 
 /** A server that is busy answers within this time. */
@@ -47,6 +48,7 @@ export class SlowAnswers implements Transport {
   private notice(): void {
     if (this.isTold) return;
     this.isTold = true;
+    clearProgress();
     const where = this.socketPath === '' ? `The server at ${this.baseUrl}` : `The Incus daemon (socket path: ${this.socketPath})`;
     this.tell(`${where} has not answered for ${this.patienceMs / 1000} seconds. Still waiting`);
   }

@@ -40,7 +40,8 @@ export function setProperties(target: object, shape: ShapeName, values: Readonly
   const fields = fieldsOf(shape);
   for (const [name, text] of Object.entries(values)) {
     const field = fields.find((candidate) => candidate.name.toLowerCase() === name.toLowerCase());
-    if (field !== undefined) (target as Record<string, unknown>)[field.name] = propertyValue(text, field.type, field.name);
+    if (field === undefined) throw new Error(`The property with tag ${quoted(name)} does not exist`);
+    (target as Record<string, unknown>)[field.name] = propertyValue(text, field.type, field.name);
   }
 }
 

@@ -1,6 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import type { InstancePut } from '@incus/api/instance.js';
-import { readYaml } from './yaml-reader.js';
+import { fieldsOf, isShape } from '../output/conform.js';
+import { yamlOf } from '../output/render.js';
+import { type ShapeName, SHAPES } from '../output/shapes.js';
+import { readOptionalYaml, readYaml } from './yaml-reader.js';
 
 const read = (text: string): Promise<InstancePut> => readYaml<InstancePut>(text, 'InstancePut');
 
@@ -11,8 +14,8 @@ describe('reading a record', () => {
     expect(devices).toEqual({ root: { size: '10GiB' } });
   });
 
-  test('what is missing has its zero value, what is unknown is ignored', async () => {
-    expect(await read('description: d\nfoo: bar\n')).toEqual({
+  test('missing fields get their zero value, and read-only fields are left out', async () => {
+    expect(await read('description: d\nname: c1\nstate: {pid: 1}\n')).toEqual({
       architecture: '',
       config: null,
       devices: null,
@@ -21,10 +24,37 @@ describe('reading a record', () => {
       stateful: false,
       description: 'd',
     });
-    expect(await read('')).toMatchObject({ description: '' });
-    await expect(readYaml('foo: 1', 'InstancePut', { strict: true })).rejects.toThrow(
-      'line 1: field foo not found in type api.InstancePut',
-    );
+  });
+
+  test.each(['', ' \r\n', '# comment\n', '---\n', 'null\n', '{}', 'name: c1\n'])(
+    '%j is refused by edit, and is no input for create',
+    async (text) => {
+      await expect(read(text)).rejects.toThrow('The input is empty');
+      expect(await readOptionalYaml(text, 'InstancePut')).toBeUndefined();
+    },
+  );
+
+  test('unknown and repeated fields are refused at any depth, but a merged field can be overridden', async () => {
+    await expect(read('confg: {}')).rejects.toThrow('line 1: field confg not found in type api.Instance');
+    const acl = (text: string): Promise<unknown> => readYaml(text, 'NetworkACLPut');
+    await expect(acl('ingress:\n- {action: drop, name: x}')).rejects.toThrow('line 2: field name not found in type api.NetworkACLRule');
+    await expect(acl('ingress: []\ningress: []')).rejects.toThrow('line 2: field ingress already set');
+    const merged = await acl('ingress:\n- &rule {action: drop}\n- <<: *rule\n  action: allow\n');
+    expect(merged).toMatchObject({ ingress: [{ action: 'drop' }, { action: 'allow' }] });
+  });
+
+  test.each(Object.keys(SHAPES).filter((name) => name !== 'InstanceState' && isShape(`${name}Put`)))(
+    'the output of show is accepted for %s',
+    async (name) => {
+      const put = `${name}Put` as ShapeName;
+      const writable = fieldsOf(put).map((field) => field.name);
+      const read = await readYaml<object>(yamlOf({ description: 'd', attributes: [] }, name), put);
+      expect(writable).toEqual(expect.arrayContaining(Object.keys(read)));
+    },
+  );
+
+  test.each(['2031-07-01 12:00:00', '2031-07-01T12:00:00', '"2031-07-01T12:00:00Z"'])('the time %s is in UTC', async (time) => {
+    expect(await readYaml(`expires_at: ${time}`, 'InstanceSnapshotPut')).toEqual({ expires_at: '2031-07-01T12:00:00Z' });
   });
 
   test('block texts, anchors and comments', async () => {

@@ -1,20 +1,31 @@
 import { messageOf } from '@incus/base/fault.js';
 import { isNull, keyTextOf, truthOf, type YamlDocument, type YamlEntry, type YamlNode, type YamlScalar } from '@incus/base/yaml-node.js';
 import type { TypeText } from '../output/conform.js';
-import { fieldsOf } from '../output/conform.js';
+import { fieldsOf, isShape } from '../output/conform.js';
 import type { ShapeName } from '../output/shapes.js';
 import { staysText } from '../output/yaml-scalar.js';
 
 const ZERO_TIME = '0001-01-01T00:00:00Z';
 
+/** Fields that newer stock clients and `list --format yaml` print besides those of `shapes.ts`. All are read-only. */
+const ALSO_SHOWN: Readonly<Partial<Record<ShapeName, readonly string[]>>> = {
+  Image: ['locations'],
+  Instance: ['backups', 'snapshots', 'state'],
+  InstanceSnapshot: ['description'],
+  StorageBucket: ['backups', 'keys'],
+  StorageVolume: ['backups', 'snapshots', 'state'],
+};
+
 /**
- * Reads YAML into a record of the contract as stock clients do: texts may be written as numbers or booleans, unknown
- * fields are ignored, missing ones get the zero value of their type, and mistakes are reported in go-yaml's words.
+ * Reads the YAML of an object, for every `edit` and `create`. Texts may be written as numbers or booleans, missing fields get the zero
+ * value of their type, and mistakes are reported in go-yaml's words. Unknown and repeated fields are mistakes, at any depth.
  *
- * @param type In the notation of shapes.ts.
- * @param strict Unknown fields are mistakes.
+ * @param shape The fields to return.
+ * @param shown What `show` prints. Its other fields are read-only: they are accepted and left out. By default `shape` without `Put`.
+ * @returns Undefined if the text has no field of `shape`.
  */
-export async function readYaml<T>(text: string, type: TypeText, options: { strict?: boolean } = {}): Promise<T> {
+export async function readOptionalYaml<T>(text: string, shape: ShapeName, shown = wholeOf(shape)): Promise<T | undefined> {
+  if (text.trim() === '') return undefined;
   // Loaded by the commands that read YAML only: the others start without it.
   const { parseYaml } = await import('@incus/base/yaml-document.js');
   let document: YamlDocument;
@@ -23,18 +34,31 @@ export async function readYaml<T>(text: string, type: TypeText, options: { stric
   } catch (error) {
     throw new Error(`yaml: ${messageOf(error)}`, { cause: error });
   }
-  const reader = new Reader(document, options.strict ?? false);
-  const value = reader.read(document.root, type);
+  const reader = new Reader(document, shown);
+  const value = reader.read(document.root, shape);
   if (reader.problems.length > 0) throw new Error(`yaml: unmarshal errors:\n${reader.problems.map((one) => `  ${one}`).join('\n')}`);
-  return value as T;
+  return reader.hasFields ? (value as T) : undefined;
+}
+
+/** Like `readOptionalYaml`, for text that replaces an object. An empty one, as a failed export leaves it, would erase the object. */
+export async function readYaml<T>(text: string, shape: ShapeName): Promise<T> {
+  const value = await readOptionalYaml<T>(text, shape);
+  if (value === undefined) throw new Error('The input is empty, or has no field that can be changed. Nothing was changed');
+  return value;
+}
+
+function wholeOf(shape: ShapeName): ShapeName {
+  const name = shape.replace(/Put$/, '');
+  return isShape(name) ? name : shape;
 }
 
 class Reader {
   readonly problems: string[] = [];
+  hasFields = false;
 
   constructor(
     private readonly document: YamlDocument,
-    private readonly strict: boolean,
+    private readonly shown: ShapeName,
   ) {}
 
   read(node: YamlNode | undefined, type: TypeText): unknown {
@@ -54,18 +78,27 @@ class Reader {
       return Object.fromEntries(entries.map(({ key, value }) => [this.keyOf(key), this.read(value, type.slice(2))]));
     }
     if (type.startsWith('[]') || /^(s|b|i|f|t)$/.test(type)) return this.mismatch(node, '!!map', type);
-    return this.record(entries, type as ShapeName);
+    return this.record(entries, node, type as ShapeName);
   }
 
-  private record(entries: readonly YamlEntry[], shape: ShapeName): Record<string, unknown> {
+  private record(entries: readonly YamlEntry[], node: YamlNode, shape: ShapeName): Record<string, unknown> {
     const fields = fieldsOf(shape);
-    const record: Record<string, unknown> = {};
-    for (const field of fields) if (!field.omitEmpty.json) record[field.name] = zero(field.type);
+    const isRoot = node === this.document.root;
+    const readOnly = isRoot ? [...fieldsOf(this.shown).map((field) => field.yamlName), ...(ALSO_SHOWN[this.shown] ?? [])] : [];
+    const record = zero(shape) as Record<string, unknown>;
+    const written = new Set<string>();
     for (const { key, value } of entries) {
       const name = this.keyOf(key);
+      const complain = (what: string): void =>
+        void this.problems.push(`line ${this.document.lineOf(key)}: field ${name} ${what} in type api.${isRoot ? this.shown : shape}`);
+      if (written.has(name)) complain('already set');
+      // A field that is merged in from an anchor stands earlier in the document, and may be overridden.
+      if (key.at >= node.at) written.add(name);
       const field = fields.find((candidate) => candidate.yamlName === name);
-      if (field !== undefined) record[field.name] = this.read(value, field.type);
-      else if (this.strict) this.problems.push(`line ${this.document.lineOf(key)}: field ${name} not found in type api.${shape}`);
+      if (field !== undefined) {
+        record[field.name] = this.read(value, field.type);
+        this.hasFields = true;
+      } else if (!readOnly.includes(name)) complain('not found');
     }
     return record;
   }
@@ -91,8 +124,9 @@ class Reader {
         break;
       }
       case 't': {
-        const time = new Date(text);
-        if (plain && !Number.isNaN(time.getTime()) && /^\d{4}-/.test(text)) return goTimeText(text, time);
+        // Go reads a time without a zone as UTC; JavaScript would take the local zone.
+        const time = new Date(/:\d\d(\.\d+)?$/.test(text) && !/[-+]\d\d?:\d\d$/.test(text) ? `${text}Z` : text);
+        if (!Number.isNaN(time.getTime()) && /^\d{4}-/.test(text)) return goTimeText(text, time);
         break;
       }
       default:

@@ -55,7 +55,7 @@ export const SHAPES = {
   ImageAliasesEntry: '<ImageAliasesEntryPut> name:s type:s',
   ImageMetadata: 'architecture:s creation_date:i expiry_date:i properties:{}s templates:{}*ImageMetadataTemplate',
   ImageMetadataTemplate: 'when:[]s create_only:b template:s properties:{}s uid:s? gid:s? mode:s?',
-  InitPreseed: '<InitLocalPreseed> cluster:*InitClusterPreseed',
+  InitPreseed: '<InitLocalPreseed> certificates:[]CertificatesPost? cluster_groups:[]ClusterGroupsPost? cluster:*InitClusterPreseed',
   InitLocalPreseed:
     '<ServerPut> networks:[]InitNetworksProjectPost storage_pools:[]StoragePoolsPost storage_volumes:[]InitStorageVolumesProjectPost profiles:[]InitProfileProjectPost projects:[]ProjectsPost',
   InitNetworksProjectPost: '<NetworksPost> Project=project:s',
@@ -124,7 +124,7 @@ export const SHAPES = {
   NetworkAddressSetPut: 'addresses:[]s config:{}s? description:s',
   NetworkAddressSet: '<NetworkAddressSetPut> <NetworkAddressSetPost> used_by:[]s project:s',
   NetworkAllocations: 'addresses:s hwaddr:s nat:b type:s used_by:s',
-  NetworkForwardPort: 'description:s protocol:s listen_port:s target_port:s target_address:s',
+  NetworkForwardPort: 'description:s protocol:s listen_port:s target_port:s target_address:s snat:b?',
   NetworkForwardsPost: '<NetworkForwardPut> listen_address:s',
   NetworkForwardPut: 'description:s config:{}s ports:[]NetworkForwardPort',
   NetworkForward: '<NetworkForwardPut> listen_address:s location:s',

@@ -11,6 +11,7 @@ import { driversOf } from './drivers.js';
 import type { Finding } from './finding.js';
 import { TakeoverJournal } from './journal.js';
 import { findSource, type SourceServer } from './source-server.js';
+import { StepOutput } from './step-output.js';
 import { Takeover } from './takeover.js';
 
 export const TAKEOVER_USAGE = `Takes over everything of the LXD or stock Incus on this machine, with its data in place.
@@ -42,7 +43,8 @@ interface Options {
   readonly isOther: boolean;
 }
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
+const output = new StepOutput(process.stdout);
+const { print } = output;
 
 /** @returns The exit code: 0, or 1 with the reason on standard error. */
 export async function runTakeover(args: readonly string[], settings: Settings): Promise<number> {
@@ -75,7 +77,7 @@ export async function runTakeover(args: readonly string[], settings: Settings): 
       isOther: values['cluster-member'] === true,
       ignoresVersion: values['ignore-version-check'] === true,
     };
-    if (values.back === true) await takeover.back(options);
+    if (values.back === true) await output.during(() => takeover.back(options));
     else if (values.commit === true) await takeover.commit();
     else await takeOver(takeover, settings, options);
     return 0;
@@ -114,18 +116,19 @@ async function takeOver(takeover: Takeover, settings: Settings, options: Options
   const source = await findSource(settings.paths.dir, process.env['LXD_DIR']);
   print(`Source: ${source.label} in ${source.dir}`);
   checkVersion(source, options.ignoresVersion);
-  const { findings, content } = await takeover.look(source);
+  const { findings, content } = await output.during(() => takeover.look(source));
   report(findings, content);
   const obstacles = findings.filter(({ kind }) => kind === 'obstacle').length;
   if (obstacles > 0)
     throw new Fault('precondition', `${obstacles === 1 ? '1 thing stands' : `${obstacles} things stand`} in the way. Nothing was changed`);
   if (options.isDryRun) return;
   if (!options.isSure && !(await isAgreed())) throw new Fault('invalid', 'Nothing was changed');
-  await takeover.switch(source, !options.isOther, {
+  const interrupts = {
     first: interruptBy('SIGINT', 'SIGTERM', 'SIGHUP'),
     // A terminal that closes must not end the way back.
     next: () => interruptBy('SIGINT', 'SIGTERM'),
-  });
+  };
+  await output.during(() => takeover.switch(source, !options.isOther, interrupts));
   print('Done. "lxd-to-incus --back" restores the source, "lxd-to-incus --commit" gives that up');
 }
 

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import type { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Operation } from '@incus/api/operation.js';
+import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '../incus-client.js';
 import { path } from '../incus-client.js';
 import { RunningOperation } from '../running-operation.js';
@@ -48,7 +49,9 @@ export class InstanceBackups {
       throw error;
     } finally {
       const removed = this.client.operation('DELETE', backupUrl).then((operation) => operation.wait());
-      await removed.catch(() => undefined); // it expires
+      await removed.catch((error: unknown) =>
+        this.client.options.onWarning?.(`Backup "${name}" stays on the server until it expires: ${messageOf(error)}`),
+      );
     }
   }
 

@@ -9,12 +9,14 @@ import { fetchServerCertificate } from '@incus/client/server-certificate.js';
 import { askText } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { printLine } from '../../output/stdio.js';
+import { bareToken } from '@incus/client/token-text.js';
 import { CLIENT_OPTIONS } from '../../config/client-options.js';
 import { varPath } from './local-daemon.js';
 import { canonicalAddress } from './network-address.js';
 
 /** The token names the cluster's members; the first one that answers with the right certificate is asked to let us in. */
 export async function redeemJoinToken(cluster: InitClusterPreseed): Promise<void> {
+  cluster.cluster_token = bareToken(cluster.cluster_token);
   const token = decodeJoinToken(cluster.cluster_token);
   if (typeof token === 'string') throw new Error(`Invalid cluster join token: ${token}`);
   cluster.server_name = token.server_name;

@@ -10,6 +10,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import type { InitFlags } from './init-flags.js';
 import { backingFileSystem, storageDrivers, varPath } from './local-daemon.js';
 import { HTTPS_PORT } from './network-address.js';
+import { ifFound } from '../../cli/if-found.js';
 
 type Devices = Record<string, Record<string, string>>;
 
@@ -92,7 +93,7 @@ const poolPost = (name: string, driver: string, config: Record<string, string>):
 async function needsNetwork(client: IncusClient): Promise<boolean> {
   const networks = (await retrieve('networks', client.get<Network[] | null>('/1.0/networks', { query: { recursion: 1 } }))) ?? [];
   if (networks.some((network) => network.managed)) return false;
-  const profile = await client.get<Profile>('/1.0/profiles/default').catch(() => undefined);
+  const profile = await ifFound(client.get<Profile>('/1.0/profiles/default'));
   return !Object.values(profile?.value.devices ?? {}).some((device) => device['type'] === 'nic');
 }
 

@@ -17,6 +17,7 @@ import { print, printErrorLine, printLine } from '../../output/stdio.js';
 import { introduceServer, redeemJoinToken } from './cluster-join.js';
 import { askStoragePool } from './init-storage-questions.js';
 import { canonicalAddress, HTTPS_PORT, ownAddress } from './network-address.js';
+import { ifFound } from '../../cli/if-found.js';
 
 /** Turns a check into what askText wants. */
 export const orThrow =
@@ -140,10 +141,7 @@ async function askNetworking(preseed: InitPreseed, client: IncusClient): Promise
   }
   for (;;) {
     const name = askText('What should the new bridge be called? [default=incusbr0]: ', 'incusbr0', orThrow(networkNameError));
-    const taken = await client.get(path`/1.0/networks/${name}`).then(
-      () => true,
-      () => false, // absent, which is what we want
-    );
+    const taken = (await ifFound(client.get(path`/1.0/networks/${name}`))) !== undefined;
     if (taken) {
       printLine(`The requested network bridge "${name}" already exists. Please choose another name.`);
       continue;

@@ -10,6 +10,7 @@ import { quoted } from '../../output/go-text.js';
 import { print, printLine } from '../../output/stdio.js';
 import type { PoolScope } from './local-daemon.js';
 import { backingFileSystem, storageDrivers, varPath } from './local-daemon.js';
+import { ifFound } from '../../cli/if-found.js';
 
 type Config = Record<string, string>;
 
@@ -29,10 +30,7 @@ export async function askStoragePool(preseed: InitPreseed, client: IncusClient, 
 async function askName(client: IncusClient, scope: PoolScope): Promise<string> {
   for (;;) {
     const name = scope === '' ? askText('Name of the new storage pool [default=default]: ', 'default') : scope;
-    const taken = await client.get(path`/1.0/storage-pools/${name}`).then(
-      () => true,
-      () => false, // absent, which is what we want
-    );
+    const taken = (await ifFound(client.get(path`/1.0/storage-pools/${name}`))) !== undefined;
     if (!taken) return name;
     if (scope !== '') throw new Error(`The ${scope} storage pool already exists`);
     printLine(`The requested storage pool "${name}" already exists. Please choose another name.`);

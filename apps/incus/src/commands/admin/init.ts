@@ -71,7 +71,7 @@ function preseedFor(client: IncusClient, server: Server, flags: InitFlags): Prom
 async function readPreseed(): Promise<InitPreseed> {
   const text = readStdin();
   try {
-    return await readYaml<InitPreseed>(text, 'InitPreseed', { strict: true });
+    return await readYaml<InitPreseed>(text, 'InitPreseed');
   } catch (error) {
     throw new Error(`Failed to parse the preseed: ${messageOf(error)}`, { cause: error });
   }

@@ -1,4 +1,5 @@
-import type { Cluster, ClusterPut } from '@incus/api/cluster.js';
+import type { CertificatesPost } from '@incus/api/certificate.js';
+import type { Cluster, ClusterGroup, ClusterGroupsPost, ClusterPut } from '@incus/api/cluster.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import type { InitNetworksProjectPost, InitPreseed, InitProfileProjectPost, InitStorageVolumesProjectPost } from '@incus/api/init.js';
 import type { Network } from '@incus/api/network.js';
@@ -8,10 +9,13 @@ import type { Server } from '@incus/api/server.js';
 import type { StoragePool, StoragePoolsPost } from '@incus/api/storage-pool.js';
 import type { StorageVolume } from '@incus/api/storage-volume.js';
 import { messageOf } from '@incus/base/fault.js';
-import type { IncusClient, Versioned } from '@incus/client/incus-client.js';
+import { hasStatus } from '@incus/client/api-error.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
+import { ifFound } from '../../cli/if-found.js';
 import { writable } from '../../input/writable.js';
 import { quoted } from '../../output/go-text.js';
+import { printWarning } from '../../output/stdio.js';
 
 const DEFAULT_PROJECT = 'default';
 
@@ -23,10 +27,10 @@ async function attempt<T>(failure: string, work: Promise<T>): Promise<T> {
   }
 }
 
-/** What cannot be read is taken to be absent: creating it then says what is wrong. */
-const existing = <T>(request: Promise<Versioned<T>>): Promise<Versioned<T> | undefined> => request.catch(() => undefined);
-
-const merged = (current: ConfigMap | null, overrides: ConfigMap | null | undefined): ConfigMap => ({ ...current, ...overrides });
+const merged = (current: ConfigMap | null | undefined, overrides: ConfigMap | null | undefined): ConfigMap => ({
+  ...current,
+  ...overrides,
+});
 
 /** Brings a server to what a preseed says, object by object: what exists is changed, what does not is created. */
 export async function applyPreseed(client: IncusClient, preseed: InitPreseed): Promise<void> {
@@ -39,7 +43,9 @@ export async function applyPreseed(client: IncusClient, preseed: InitPreseed): P
   for (const network of networks.filter((one) => one.Project !== DEFAULT_PROJECT)) await applyNetwork(client, network);
   for (const volume of preseed.storage_volumes ?? []) await applyVolume(client, volume);
   for (const profile of preseed.profiles ?? []) await applyProfile(client, profile);
+  for (const certificate of preseed.certificates ?? []) await applyCertificate(client, certificate);
   if (preseed.cluster?.enabled) await enableCluster(client, preseed.cluster);
+  for (const group of preseed.cluster_groups ?? []) await applyClusterGroup(client, group);
 }
 
 async function applyServer(client: IncusClient, config: ConfigMap | null): Promise<void> {
@@ -76,7 +82,7 @@ async function applyNetwork(client: IncusClient, { Project: projectName, ...netw
   const project = client.useProject(projectName);
   const where = `local member network ${quoted(network.name)} in project ${quoted(projectName)}`;
   const url = path`/1.0/networks/${network.name}`;
-  const found = await existing(project.get<Network>(url));
+  const found = await ifFound(project.get<Network>(url));
   // An interface of the host is listed too, and a physical network may take its name.
   if (found === undefined || !found.value.managed) {
     await attempt(`Failed to create ${where}`, project.post('/1.0/networks', network));
@@ -109,7 +115,7 @@ async function applyVolume(client: IncusClient, entry: InitStorageVolumesProject
   const project = client.useProject(projectName);
   const url = path`/1.0/storage-pools/${pool}/volumes/${type}/${volume.name}`;
   const where = `storage volume ${quoted(volume.name)} in project ${quoted(projectName)}`;
-  const found = await existing(project.get<StorageVolume>(url));
+  const found = await ifFound(project.get<StorageVolume>(url));
   if (found === undefined) {
     const create = project.post(path`/1.0/storage-pools/${pool}/volumes/${type}`, { ...volume, type });
     await attempt(`Failed to create ${where} on pool ${quoted(pool)}`, create);
@@ -129,7 +135,7 @@ async function applyProfile(client: IncusClient, { Project: given, ...profile }:
   const project = client.useProject(projectName);
   const url = path`/1.0/profiles/${profile.name}`;
   const where = `profile ${quoted(profile.name)} in project ${quoted(projectName)}`;
-  const found = await existing(project.get<Profile>(url));
+  const found = await ifFound(project.get<Profile>(url));
   if (found === undefined) {
     await attempt(`Failed to create ${where}`, project.post('/1.0/profiles', profile));
     return;
@@ -147,4 +153,27 @@ async function enableCluster(client: IncusClient, cluster: ClusterPut): Promise<
   const body = writable(cluster, 'ClusterPut');
   const operation = await attempt('Failed to configure cluster', client.operation('PUT', '/1.0/cluster', body, { etag }));
   await attempt('Failed to configure cluster', operation.wait());
+}
+
+async function applyCertificate(client: IncusClient, entry: CertificatesPost): Promise<void> {
+  // The API takes the base64 text without its PEM frame.
+  const body = { ...entry, certificate: entry.certificate.replace(/-----[^-]+-----|\s/g, '') };
+  const added = client.post('/1.0/certificates', body).catch((error: unknown) => {
+    if (!hasStatus(error, 409)) throw error;
+    printWarning(`Certificate ${quoted(entry.name)} is trusted already, and was left unchanged`);
+  });
+  await attempt(`Failed to add certificate ${quoted(entry.name)}`, added);
+}
+
+async function applyClusterGroup(client: IncusClient, group: ClusterGroupsPost): Promise<void> {
+  const url = path`/1.0/cluster/groups/${group.name}`;
+  const where = `cluster group ${quoted(group.name)}`;
+  const found = await ifFound(client.get<ClusterGroup>(url));
+  if (found === undefined) {
+    await attempt(`Failed to create ${where}`, client.post('/1.0/cluster/groups', group));
+    return;
+  }
+  const { config, description, members } = found.value;
+  const body = { config: merged(config, group.config), description: group.description || description, members: group.members ?? members };
+  await attempt(`Failed to update ${where}`, client.put(url, body, { etag: found.etag }));
 }

@@ -7,7 +7,7 @@ import { parseColumns, rowsOf } from '../../output/columns.js';
 import { localDate } from '../../output/dates.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { printLine } from '../../output/stdio.js';
-import { allRecords, verify } from './records.js';
+import { allRecords, knownRecord, recordsIn, verify } from './records.js';
 
 const resultOf = ({ entry: { method, status } }: AuditRecord): string => {
   if (status === 0) return 'unknown';
@@ -80,10 +80,6 @@ const exportAll = command({
   },
 });
 
-async function* recordsIn(file: string): AsyncGenerator<AuditRecord> {
-  for (const line of readFileSync(file, 'utf8').split('\n')) if (line !== '') yield JSON.parse(line) as AuditRecord;
-}
-
 const verifyAll = command({
   name: 'verify',
   usage: '[<remote>:]',
@@ -100,7 +96,10 @@ incus audit verify --file audit.jsonl`,
   async run({ cli, args, flags }) {
     const { client } = flags.file === '' ? await cli.resource(args[0] ?? '') : { client: undefined };
     await client?.requireExtension('x_audit');
-    const { count, last } = await verify(client === undefined ? recordsIn(flags.file) : allRecords(client), flags.known);
+    const { count, last } = await verify(
+      client === undefined ? recordsIn(readFileSync(flags.file), flags.file) : allRecords(client),
+      knownRecord(flags.known),
+    );
     if (!cli.quiet) printLine(`${count} records are intact. The last one is:`);
     printLine(last);
   },

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/audit.js';
-import { type Verified, verify } from './records.js';
+import { knownRecord, recordsIn, type Verified, verify } from './records.js';
 
 const entryOf = (path: string, more: Partial<AuditEntry> = {}): AuditEntry => ({
   ...{ at: '2026-01-01T00:00:00Z', member: 'none', user: 'root', protocol: 'unix', address: '@', method: 'POST', path, project: 'default' },
@@ -47,4 +47,16 @@ test('a log may begin later when it says so itself', async () => {
   await expect(check(whole.slice(2))).rejects.toThrow('The log begins with record 3');
   const pruned = chain([...whole.map(({ entry }) => entry), entryOf('/1.0/x-audit', { method: 'PRUNE', objects: [nameOf(whole[1]!)] })]);
   expect(await check(pruned.slice(2), nameOf(whole[0]!))).toMatchObject({ count: 3 });
+});
+
+test('an export and a known record are accepted as Windows saves them', async () => {
+  const text = `\ufeff${whole.map((record) => JSON.stringify(record)).join('\r\n')}\r\n \r\n`;
+  const known = knownRecord(`\ufeff4 records are intact. The last one is:\r\n${nameOf(whole[3]!).toUpperCase()}\r`);
+  for (const encoding of ['utf8', 'utf16le'] as const)
+    expect(await verify(recordsIn(Buffer.from(text, encoding), 'saved'), known)).toMatchObject({ count: 4 });
+});
+
+test('damaged input is not reported as a damaged log', async () => {
+  expect(() => knownRecord('4:5f0c')).toThrow('--known must be NUMBER:HASH');
+  await expect(verify(recordsIn(Buffer.from('\n{"id":'), 'saved'))).rejects.toThrow('saved: line 2 is not an audit record');
 });

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type AuditRecord, auditText } from '@incus/api/audit.js';
+import { decodeText } from '@incus/base/text-encoding.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 
 const PAGE = 1000;
@@ -12,6 +13,31 @@ export async function* allRecords(client: IncusClient): AsyncGenerator<AuditReco
     after = value.at(-1)?.id ?? 0;
     if (value.length < PAGE) return;
   }
+}
+
+/** The records in an export, which an editor or Windows may have saved again. */
+export async function* recordsIn(content: Uint8Array, file: string): AsyncGenerator<AuditRecord> {
+  const lines = decodeText(content, file).split(/\r\n?|\n/);
+  for (const [index, line] of lines.entries()) if (line.trim() !== '') yield recordOf(line, `${file}: line ${index + 1}`);
+}
+
+function recordOf(line: string, place: string): AuditRecord {
+  let cause: unknown;
+  try {
+    const record = JSON.parse(line) as Partial<AuditRecord>;
+    if (typeof record.id === 'number' && typeof record.hash === 'string' && record.entry) return record as AuditRecord;
+  } catch (error) {
+    cause = error;
+  }
+  throw new Error(`${place} is not an audit record. Use the output of "incus audit export", with one record in each line`, { cause });
+}
+
+/** `NUMBER:HASH` from the saved output of an earlier check. A damaged text must not be reported as a damaged log. */
+export function knownRecord(text: string): string {
+  if (text === '') return '';
+  const [, known] = /(\d+:[0-9a-f]{64})\s*$/i.exec(text) ?? [];
+  if (known === undefined) throw new Error('--known must be NUMBER:HASH, the whole last line of an earlier check');
+  return known.toLowerCase();
 }
 
 const hashOf = (previous: string, { entry }: AuditRecord): string =>

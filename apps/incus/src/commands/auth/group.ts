@@ -56,7 +56,7 @@ incus auth group create developers < config.yaml
   flags: { description: textFlag('Group description') },
   async run({ cli, args, flags }) {
     refuseProjectFlag(cli, ROLE_ON_PROJECT);
-    const input = await yamlFromStdin<AuthGroupPut>('AuthGroup', true);
+    const input = await yamlFromStdin<AuthGroupPut>('AuthGroupPut');
     const { client, names } = await locate(KIND, cli, args);
     await client.requireExtension('x_auth');
     await client.post(URL, { ...input, description: flags.description || (input.description ?? ''), name: names[0]! });
@@ -104,7 +104,6 @@ export const groups = group({
     deleteVerb(KIND, { title: 'Group' }),
     editVerb(KIND, {
       short: 'Edit a group',
-      strictShape: 'AuthGroup',
       header: '### The group as YAML. Lines that start with # are ignored.',
     }),
     list,

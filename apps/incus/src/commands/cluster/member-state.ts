@@ -1,9 +1,10 @@
 import { messageOf } from '@incus/base/fault.js';
+import type { EventStream } from '@incus/client/event-stream.js';
 import type { RunningOperation } from '@incus/client/running-operation.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
-import { waitFor } from '../../cli/wait.js';
+import { eventsFor, waitFor } from '../../cli/wait.js';
 import { askBool } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
@@ -37,9 +38,10 @@ async function changeState(cli: Cli, argument: string, action: 'evacuate' | 'res
   });
   if (name === '') throw new Error('Missing cluster member name');
   if (!forced && !askBool(`Are you sure you want to ${action} cluster member ${quoted(name)}? (yes/no) [default=no]: `, 'no')) return;
-  const progress = new Progress(cli.quiet, (state) => `${action === 'restore' ? 'Restoring' : 'Evacuating'} cluster member: ${state}`);
-  const events = progress.visible ? await client.events({ types: ['operation'] }) : undefined;
+  const progress = Progress.timed(cli.quiet, `${action === 'restore' ? 'Restoring' : 'Evacuating'} cluster member`);
+  let events: EventStream | undefined;
   try {
+    events = await eventsFor(client, progress);
     let operation: RunningOperation;
     try {
       operation = await client.operation('POST', `${memberUrl(name)}/state`, { action, mode }, { events });

@@ -67,7 +67,11 @@ const edit = command({
   arity: [2, 2],
   async run({ cli, args }) {
     const located = await locate(cli, args[0]!);
-    if (!stdinIsTerminal()) return upload(located, args[1]!, readStdinBytes());
+    if (!stdinIsTerminal()) {
+      const given = readStdinBytes();
+      if (given.length === 0) throw new Error('The input is empty. Nothing was changed');
+      return upload(located, args[1]!, given);
+    }
     let content = editBytes(await download(located, args[1]!));
     for (;;) {
       try {

@@ -186,7 +186,6 @@ const remove = command({
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'Certificate',
   header: `### The certificate as YAML. Lines that start with # are ignored.
 ###
 ### The fingerprint is shown but cannot be changed`,

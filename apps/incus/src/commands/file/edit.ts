@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
@@ -25,7 +26,11 @@ export const edit = command({
 export async function editRemoteFile(cli: Cli, file: FilePlace): Promise<void> {
   const push = (source: string): Promise<void> =>
     pushFiles(cli, [source], file, { recursive: false, 'create-dirs': false, uid: -1, gid: -1, mode: '', keepOwnership: true });
-  if (!stdinIsTerminal()) return push('-');
+  if (!stdinIsTerminal()) {
+    await once(process.stdin, 'readable');
+    if (process.stdin.readableLength === 0) throw new Error('The input is empty. Nothing was changed. To empty the file, use "file push"');
+    return push('-');
+  }
   const dir = mkdtempSync(join(tmpdir(), 'incus_file_edit_'));
   const local = join(dir, `edit${extname(file.path)}`);
   try {

@@ -15,7 +15,7 @@ import { findProgram } from '../../input/find-program.js';
 import { splitOnce } from '../../input/key-values.js';
 import { quoted } from '../../output/go-text.js';
 import { printErrorLine, printLine } from '../../output/stdio.js';
-import { onFiles } from '../../output/system-error.js';
+import { onFiles, startFailure } from '../../output/system-error.js';
 
 const SECRET_CHARACTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0987654321';
 const SECRET_LENGTH = 8;
@@ -109,12 +109,12 @@ export async function mountWithSshfs(from: MountSource, source: string, target: 
   socket.pipe(child.stdin);
   child.stdout.pipe(socket);
   const code = await new Promise<number | null>((resolve, reject) => {
-    child.once('error', (error) => reject(new Error(`Failed starting sshfs: ${error.message}`, { cause: error })));
+    child.once('error', (error) => reject(startFailure(program, error, 'Reinstall the package sshfs')));
     child.once('close', resolve);
   });
   leaving = true;
   socket.destroy();
-  if (code !== 0 && code !== null) throw new Error(`exit status ${code}`);
+  if (code !== 0 && code !== null) throw new Error(`sshfs failed with exit status ${code}`);
   printLine('sshfs has stopped');
 }
 

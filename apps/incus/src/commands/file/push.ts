@@ -88,8 +88,8 @@ async function openSources(names: readonly string[]): Promise<Source[]> {
   const sources: Source[] = [];
   for (const given of names) {
     const name = given === '-' ? STDIN : given;
-    if (name === STDIN && process.platform === 'win32') {
-      sources.push({ name, handle: undefined, stats: fstatSync(0) }); // has no file of that name
+    if (name === STDIN) {
+      sources.push({ name, handle: undefined, stats: fstatSync(0) }); // it cannot be opened by name on Windows, or if it is a socket
       continue;
     }
     const handle = await onFiles(() => open(name, 'r'));
@@ -127,9 +127,8 @@ async function send(cli: Cli, sftp: SftpClient, { name, handle, stats }: Source,
   const progress = new Progress(cli.quiet, (state) => `Pushing ${name} to ${target}: ${state}`);
   const onBytes = transferProgress(progress);
   async function* content(): AsyncGenerator<Buffer> {
-    const file = handle ?? (name === STDIN ? 0 : undefined);
-    const options = file === undefined ? {} : { fd: file, autoClose: false };
-    for await (const chunk of createReadStream(name, options)) {
+    const options = handle === undefined ? {} : { fd: handle, autoClose: false };
+    for await (const chunk of name === STDIN && !stats.isDirectory() ? process.stdin : createReadStream(name, options)) {
       onBytes((chunk as Buffer).length, stats.size);
       yield chunk as Buffer;
     }

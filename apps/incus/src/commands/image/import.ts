@@ -1,7 +1,8 @@
 import { spawnSync } from 'node:child_process';
-import { closeSync, existsSync, mkdtempSync, openSync, readSync, rmSync, statSync } from 'node:fs';
+import { closeSync, createWriteStream, existsSync, mkdtempSync, openSync, readSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, normalize } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import type { ImagesPostSource } from '@incus/api/image.js';
 import type { Operation } from '@incus/api/operation.js';
 import { uploadImage } from '@incus/client/image-transfer.js';
@@ -14,6 +15,7 @@ import { splitOnce } from '../../input/key-values.js';
 import { Progress } from '../../output/progress.js';
 import { startFailure } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
+import { isStandardInput } from '../transfer/backup-file.js';
 import { deleteReplacedImages, moveAliases } from './alias-reuse.js';
 
 export const importImage = command({
@@ -22,7 +24,7 @@ export const importImage = command({
   short: 'Import images into the image store',
   long: `Import image into the image store
 
-Only root on Linux can import a directory.`,
+Only root on Linux can import a directory. The tarball "-" is standard input.`,
   arity: [1, -1],
   flags: {
     public: boolFlag('Make image public'),
@@ -110,7 +112,7 @@ async function fromUrl(client: IncusClient, url: string, request: Request, progr
 
 async function fromFiles(client: IncusClient, given: Arguments, request: Request, progress: Progress): Promise<Operation> {
   const isDirectory = statSync(given.image, { throwIfNoEntry: false })?.isDirectory() ?? false;
-  const packed = isDirectory ? packDirectory(given.image) : undefined;
+  const packed = isStandardInput(given.image) ? await saveStandardInput() : isDirectory ? packDirectory(given.image) : undefined;
   const metadata = packed?.file ?? given.image;
   try {
     for (const file of [metadata, ...(given.rootfs === undefined ? [] : [given.rootfs])]) {
@@ -134,6 +136,18 @@ function isQcow2(file: string): boolean {
     closeSync(fd);
   }
   return head.equals(Buffer.from('QFI\xfb', 'latin1'));
+}
+
+async function saveStandardInput(): Promise<{ readonly dir: string; readonly file: string }> {
+  const dir = mkdtempSync(join(tmpdir(), 'incus_image_'));
+  const file = join(dir, 'stdin');
+  try {
+    await pipeline(process.stdin, createWriteStream(file));
+  } catch (error) {
+    rmSync(dir, { recursive: true, force: true });
+    throw error;
+  }
+  return { dir, file };
 }
 
 /** Packs an unpacked image. Owners and device nodes have to survive, so this is for root. */

@@ -97,8 +97,6 @@ async function fetchImages(client: IncusClient, filters: readonly string[], allP
     const query = { recursion: 1, filter: filter || undefined, 'all-projects': allProjects ? 'true' : undefined };
     return (await client.get<Image[]>('/1.0/images', { query })).value;
   };
-  // All projects are listed without the server's filters, which leaves those out altogether, as in stock.
-  if (allProjects) return { images: await fetch(''), rest };
   try {
     return { images: await fetch(serverFilter(server)), rest };
   } catch (error) {

@@ -3,16 +3,13 @@ import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
 import type { IncusClient, Versioned } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
+import { ifFound } from '../../cli/if-found.js';
 
 /** The fingerprint an alias stands for, or the text itself where it is none: then it may be a fingerprint. */
 export async function resolveAlias(client: IncusClient, name: string, type = ''): Promise<string> {
   const wanted = name === '' ? 'default' : name;
-  try {
-    const { value } = await client.get<ImageAliasesEntry>(path`/1.0/images/aliases/${wanted}`, { query: { type: type || undefined } });
-    return type !== '' && (value.type || 'container') !== type ? wanted : value.target;
-  } catch {
-    return wanted; // whoever uses the text as a fingerprint learns what is wrong
-  }
+  const alias = await ifFound(client.get<ImageAliasesEntry>(path`/1.0/images/aliases/${wanted}`, { query: { type: type || undefined } }));
+  return alias === undefined || (type !== '' && (alias.value.type || 'container') !== type) ? wanted : alias.value.target;
 }
 
 export const imageUrl = (fingerprint: string): string => path`/1.0/images/${fingerprint}`;

@@ -1,17 +1,8 @@
 import { closeSync, openSync, readSync, renameSync } from 'node:fs';
-import type { Operation } from '@incus/api/operation.js';
-import { messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/incus-client.js';
-import { RunningOperation } from '@incus/client/running-operation.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
-import { runOperation, waitFor } from '../../cli/wait.js';
-import { Progress } from '../../output/progress.js';
-import { onFiles } from '../../output/system-error.js';
-import { download, fileUpload } from '../transfer/backup-file.js';
-import type { Upload } from '../transfer/backup-file.js';
-
-const DAY_MS = 24 * 60 * 60 * 1000;
+import { exportBackup, importBackup, requireReadable } from '../transfer/backup-file.js';
 
 export const exportInstance = command({
   name: 'export',
@@ -27,38 +18,23 @@ export const exportInstance = command({
   },
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
-    const url = path`/1.0/instances/${name}/backups`;
-    const body = {
-      name: '',
-      // A backup nobody fetches goes away by itself.
-      expires_at: new Date(Date.now() + DAY_MS).toISOString(),
-      instance_only: flags['instance-only'],
-      optimized_storage: flags['optimized-storage'],
-      compression_algorithm: flags.compression,
-    };
-    const preparing = new Progress(cli.quiet, (state) => `Backing up instance: ${state}`);
-    let done: Operation;
-    try {
-      done = await runOperation(client, preparing, { method: 'POST', url, body });
-    } catch (error) {
-      throw new Error(`Create instance backup: ${messageOf(error)}`, { cause: error });
-    }
-    const backup = done.resources?.['backups']?.[0]?.split('?')[0]!.split('/').pop() ?? '';
-    const backupUrl = `${url}/${encodeURIComponent(decodeURIComponent(backup))}`;
     const file = args[1] ?? `${name}.backup`;
-    const progress = new Progress(cli.quiet || file === '-', (state) => `Exporting the backup: ${state}`);
-    try {
-      await onFiles(() => download(client, `${backupUrl}/export`, file, progress));
-    } catch (error) {
-      progress.done();
-      if ((error as Error).cause !== undefined) throw error; // our own file, not the server's
-      throw new Error(`Fetch instance backup file: ${messageOf(error)}`, { cause: error });
-    } finally {
-      const removal = client.operation('DELETE', backupUrl).then((operation) => operation.wait());
-      await removal.catch(() => undefined); // it expires
-    }
+    await exportBackup({
+      client,
+      url: path`/1.0/instances/${name}/backups`,
+      options: {
+        instance_only: flags['instance-only'],
+        optimized_storage: flags['optimized-storage'],
+        compression_algorithm: flags.compression,
+      },
+      file,
+      quiet: cli.quiet,
+      preparing: 'Backing up instance',
+      exporting: 'Exporting the backup',
+      createFailed: 'Create instance backup',
+      fetchFailed: 'Fetch instance backup file',
+    });
     if (args[1] === undefined) renameSync(file, name + archiveExtension(file));
-    progress.done('Backup exported successfully!');
   },
 });
 
@@ -100,19 +76,8 @@ export const importInstance = command({
     const hasRemote = args.length > 1 && args[0]!.endsWith(':');
     const [file = '', name = ''] = hasRemote ? args.slice(1) : args;
     const { client } = await cli.resource(hasRemote ? args[0]! : '');
-    const fromStdin = file === '-';
-    const progress = new Progress(cli.quiet || fromStdin, (state) => `Importing instance: ${state}`);
-    if (!fromStdin) await onFiles(() => closeSync(openSync(file, 'r')));
-    const { stream, headers } = fromStdin ? stdinUpload() : fileUpload(file, progress);
-    if (flags.storage !== '') headers['X-Incus-pool'] = flags.storage;
-    if (name !== '') headers['X-Incus-name'] = name;
-    try {
-      const { envelope } = await client.post<Operation>('/1.0/instances', stream, { headers });
-      await waitFor(new RunningOperation(client, envelope.metadata), progress);
-    } finally {
-      progress.done();
-    }
+    requireReadable(file);
+    const headers = { 'X-Incus-pool': flags.storage, 'X-Incus-name': name };
+    await importBackup({ client, url: '/1.0/instances', file, headers, quiet: cli.quiet, importing: 'Importing instance' });
   },
 });
-
-const stdinUpload = (): Upload => ({ stream: process.stdin, headers: { 'content-type': 'application/octet-stream' } });

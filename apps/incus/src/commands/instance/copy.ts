@@ -101,7 +101,7 @@ export async function copyInstance(cli: Cli, sourceArgument: string, targetArgum
   const server = from.remote === to.remote ? source : await cli.server(to.remote);
   const target = options['target-project'] === '' ? server : server.useProject(options['target-project']);
   if (options.target !== '' && !(await target.isClustered())) throw new Error('To use --target, the destination remote must be a cluster');
-  const progress = new Progress(cli.quiet, (state) => `Transferring instance: ${state}`);
+  const progress = Progress.timed(cli.quiet, 'Transferring instance');
   const copying = {
     source,
     target: options.target === '' ? target : target.useTarget(options.target),

@@ -1,13 +1,12 @@
-import { readFileSync } from 'node:fs';
-import type { InstancePut, InstancesPost } from '@incus/api/instance.js';
+import type { InstancesPost, InstanceTypeName } from '@incus/api/instance.js';
 import type { Network } from '@incus/api/network.js';
 import type { Profile } from '@incus/api/profile.js';
 import { messageOf } from '@incus/base/fault.js';
-import { decodeText } from '@incus/base/text-encoding.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
+import { readEnvironmentFile } from '../../input/environment-file.js';
 import { parseDeviceOverrides } from '../../input/key-values.js';
 import { quoted } from '../../output/go-text.js';
 
@@ -35,7 +34,7 @@ export async function createRequest(
   client: IncusClient,
   name: string,
   flags: CreateFlags,
-  input: Partial<InstancePut>,
+  input: Partial<InstancesPost>,
   start: boolean,
 ): Promise<Omit<InstancesPost, 'source'>> {
   const devices: Devices = { ...input.devices };
@@ -48,18 +47,27 @@ export async function createRequest(
   const profiles = instanceProfiles(flags, input);
   await applyOverrides(client, devices, parseDeviceOverrides(flags.device ?? []), profiles ?? []);
   return {
-    architecture: '',
+    // An image brings its own.
+    architecture: flags.empty ? (input.architecture ?? '') : '',
     config,
     devices,
-    ephemeral: flags.ephemeral,
+    ephemeral: flags.ephemeral || (input.ephemeral ?? false),
     profiles,
     stateful: false,
     description: flags.description || (input.description ?? ''),
     name,
-    instance_type: flags.type,
-    type: flags.vm ? 'virtual-machine' : 'container',
-    start,
+    instance_type: flags.type || (input.instance_type ?? ''),
+    type: wantedType(flags, input) ?? 'container',
+    start: start || (input.start ?? false),
   };
+}
+
+/** Undefined if neither `--vm` nor the YAML names a type. */
+export function wantedType(flags: CreateFlags, input: Partial<InstancesPost>): InstanceTypeName | undefined {
+  const type: string = flags.vm ? 'virtual-machine' : (input.type ?? '');
+  if (type === '') return undefined;
+  if (type === 'container' || type === 'virtual-machine') return type;
+  throw new Error(`Invalid instance type ${quoted(type)} in the input. Use "container" or "virtual-machine"`);
 }
 
 async function loading<T>(failure: string, request: Promise<T>): Promise<T> {
@@ -78,7 +86,7 @@ async function nicFor(client: IncusClient, name: string): Promise<Record<string,
   return { ...nic, nictype: network.type === 'bridge' ? 'bridged' : 'macvlan', parent: name };
 }
 
-function instanceConfig(flags: CreateFlags, input: Partial<InstancePut>): Record<string, string> {
+function instanceConfig(flags: CreateFlags, input: Partial<InstancesPost>): Record<string, string> {
   const config: Record<string, string> = { ...input.config };
   for (const file of flags['environment-file'] ?? [])
     for (const [key, value] of readEnvironmentFile(file)) config[`environment.${key}`] = value;
@@ -90,28 +98,11 @@ function instanceConfig(flags: CreateFlags, input: Partial<InstancePut>): Record
   return config;
 }
 
-/** `NAME=value` in each line. Empty lines and comments are none. */
-export function readEnvironmentFile(file: string): [key: string, value: string][] {
-  let content: Buffer;
-  try {
-    content = readFileSync(file);
-  } catch (error) {
-    throw new Error(`Can't read from environment file: open ${file}: no such file or directory`, { cause: error });
-  }
-  return decodeText(content, file)
-    .split(/\r\n|\r|\n/)
-    .filter((line) => !/^\s*(?:#|$)/.test(line))
-    .map((line) => {
-      const at = line.indexOf('=');
-      return at < 0 ? [line, ''] : [line.slice(0, at), line.slice(at + 1)];
-    });
-}
-
 /** null asks for the server's default. */
-function instanceProfiles(flags: CreateFlags, input: Partial<InstancePut>): string[] | null {
+function instanceProfiles(flags: CreateFlags, input: Partial<InstancesPost>): string[] | null {
   if (flags.profile !== undefined) return flags.profile;
   if (flags['no-profiles']) return [];
-  return input.profiles !== undefined && input.profiles !== null && input.profiles.length > 0 ? input.profiles : null;
+  return input.profiles ?? null;
 }
 
 /** An override of a device that comes from a profile copies it into the instance. */

@@ -1,4 +1,4 @@
-import type { Instance, InstancePut, InstanceSource, InstanceTypeName } from '@incus/api/instance.js';
+import type { Instance, InstanceSource, InstancesPost, InstanceTypeName } from '@incus/api/instance.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import { StatusCode } from '@incus/api/envelope.js';
 import type { Operation } from '@incus/api/operation.js';
@@ -7,12 +7,13 @@ import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
+import { ifFound } from '../../cli/if-found.js';
 import { runOperation } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
-import { printError, printLine } from '../../output/stdio.js';
+import { printError, printLine, printWarning } from '../../output/stdio.js';
 import { yamlFromStdin } from '../objects/create.js';
 import { attachConsole } from './console.js';
-import { CREATE_FLAGS, createRequest } from './create-request.js';
+import { CREATE_FLAGS, createRequest, wantedType } from './create-request.js';
 import type { CreateFlags } from './create-request.js';
 import { guessImage, resolveImage, tryAddresses } from './image-source.js';
 import type { ImageName } from './image-source.js';
@@ -97,8 +98,12 @@ interface Created {
 }
 
 async function createInstance(cli: Cli, args: readonly string[], flags: CreateFlags, start: boolean): Promise<Created> {
-  const input = await yamlFromStdin<InstancePut>('InstancePut');
-  const target = targetOf(cli, args, flags.empty);
+  const input = await yamlFromStdin<InstancesPost>('InstancesPost', 'Instance');
+  if (Object.values(input.source ?? {}).some(Boolean))
+    throw new Error('The field "source" cannot be used in the input. Name the image on the command line, or use --empty');
+  const type = wantedType(flags, input);
+  const named = targetOf(cli, args, flags.empty);
+  const target = { ...named, name: named.name || (input.name ?? '') };
   const server = await cli.server(target.remote);
   await server.server(); // nothing is announced when nobody is there
   if (!cli.quiet) {
@@ -109,23 +114,32 @@ async function createInstance(cli: Cli, args: readonly string[], flags: CreateFl
   const request = await createRequest(client, target.name, flags, input, start);
   const operation = flags.empty
     ? await post(cli, client, { ...request, source: { type: 'none', certificate: '', allow_inconsistent: false } })
-    : await createFromImage(cli, client, target, request, flags.vm);
+    : await createFromImage(cli, client, target, request, type);
   const [url] = operation.resources?.['instances'] ?? [];
   if (url === undefined) throw new Error("Didn't get name of new instance from the server");
   const name = target.name === '' ? decodeURIComponent(url.split('?')[0]!.split('/').pop()!) : target.name;
   if (target.name === '') printLine(`Instance name is: ${name}`);
-  await warnWithoutNetwork(client, name);
+  // An ephemeral instance may be gone already.
+  const created = await ifFound(client.get<Instance>(path`/1.0/instances/${name}`));
+  if (created !== undefined) warnAbout(created.value, flags.empty ? '' : (input.architecture ?? ''));
   return { client, name };
 }
 
 type Request = Awaited<ReturnType<typeof createRequest>>;
 
-async function createFromImage(cli: Cli, client: IncusClient, target: Target, request: Request, vm: boolean): Promise<Operation> {
+async function createFromImage(
+  cli: Cli,
+  client: IncusClient,
+  target: Target,
+  request: Request,
+  wanted: InstanceTypeName | undefined,
+): Promise<Operation> {
   const guessed = await guessImage(cli, client, target.remote, target.image);
   const image = { ...guessed, name: guessed.name || 'default' };
   const { source, type, addresses } = await resolveImage(cli, client, target.remote, image);
   if (cli.config.remotes.get(image.remote)?.protocol === 'incus') {
-    if (type !== 'virtual-machine' && vm) throw new Error('Asked for a VM but image is of type container');
+    if (wanted !== undefined && wanted !== (type || 'container'))
+      throw new Error(`Asked for a ${wanted === 'container' ? wanted : 'VM'} but image is of type ${type || 'container'}`);
     request.type = type as InstanceTypeName;
   }
   if (addresses === undefined) return post(cli, client, { ...request, source });
@@ -137,13 +151,10 @@ function post(cli: Cli, client: IncusClient, body: Request & { source: InstanceS
   return runOperation(client, progress, { method: 'POST', url: '/1.0/instances', body });
 }
 
-async function warnWithoutNetwork(client: IncusClient, name: string): Promise<void> {
-  let instance: Instance;
-  try {
-    instance = (await client.get<Instance>(path`/1.0/instances/${name}`)).value;
-  } catch {
-    return; // an ephemeral one may be gone already
-  }
+/** @param architecture What the YAML asked for, if an image decided instead. */
+function warnAbout(instance: Instance, architecture: string): void {
+  if (architecture !== '' && architecture !== instance.architecture)
+    printWarning(`The input names the architecture ${architecture}, but the instance has that of its image, ${instance.architecture}`);
   if (Object.values(instance.expanded_devices ?? {}).some((device) => device['type'] === 'nic')) return;
   printError(`
 The instance you are starting doesn't have any network attached to it.

@@ -5,6 +5,7 @@ import type { Operation } from '@incus/api/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
+import { ifFound } from '../../cli/if-found.js';
 import { quoted } from '../../output/go-text.js';
 import { printErrorLine } from '../../output/stdio.js';
 
@@ -23,20 +24,14 @@ export interface ResolvedImage {
   readonly addresses: readonly string[] | undefined;
 }
 
-const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
-  attempt.then(
-    () => true,
-    () => false, // absent, or not ours to see
-  );
-
 /** `ubuntu/22.04` may be meant as `ubuntu:22.04`: so it is when there is a remote of that name and no such local image. */
 export async function guessImage(cli: Cli, target: IncusClient, instanceRemote: string, image: ImageName): Promise<ImageName> {
   if (instanceRemote !== image.remote) return image;
   const at = image.name.indexOf('/');
   const remote = at < 0 ? image.name : image.name.slice(0, at);
   if (!cli.config.remotes.has(remote)) return image;
-  if (await succeeds(target.get(path`/1.0/images/aliases/${image.name}`))) return image;
-  if (await succeeds(target.get(path`/1.0/images/${image.name}`))) return image;
+  if (await ifFound(target.get(path`/1.0/images/aliases/${image.name}`))) return image;
+  if (await ifFound(target.get(path`/1.0/images/${image.name}`))) return image;
   const shown = (text: string): string => `'${quoted(text)}'`;
   if (at < 0) {
     printErrorLine(`The local image ${shown(image.name)} couldn't be found, trying '${quoted(remote)}:' instead.`);
@@ -56,7 +51,7 @@ export async function resolveImage(cli: Cli, target: IncusClient, instanceRemote
     return { source, type: '', addresses: [remote.addr.replace(/\/$/, '')] };
   }
   const server = image.remote === instanceRemote ? target : await cli.imageServer(image.remote);
-  const alias = await findAlias(server, image.name);
+  const alias = (await ifFound(server.get<ImageAliasesEntry>(path`/1.0/images/aliases/${image.name}`)))?.value;
   const { value: found } = await server.get<Image>(path`/1.0/images/${alias?.target ?? image.name}`);
   if (await sameServer(target, server))
     return { source: { ...imageSource, fingerprint: found.fingerprint }, type: found.type, addresses: undefined };
@@ -75,14 +70,6 @@ export async function resolveImage(cli: Cli, target: IncusClient, instanceRemote
 }
 
 const imageSource: InstanceSource = { type: 'image', certificate: '', allow_inconsistent: false };
-
-async function findAlias(server: IncusClient, name: string): Promise<ImageAliasesEntry | undefined> {
-  try {
-    return (await server.get<ImageAliasesEntry>(path`/1.0/images/aliases/${name}`)).value;
-  } catch {
-    return undefined; // it may be a fingerprint; looking that up reports what is wrong
-  }
-}
 
 /** One server may be known by several names. Members of a cluster are servers of their own, although they share a certificate. */
 export async function sameServer(a: IncusClient, b: IncusClient): Promise<boolean> {

@@ -43,6 +43,9 @@ export function pattern(text: string): LinearRegex | undefined {
   return patterns.get(text);
 }
 
+/** A filter without `=` is an expression for the name, or its beginning. */
+export const matchesName = (filter: string, name: string): boolean => name.startsWith(filter) || pattern(filter)?.test(name) === true;
+
 /** `u.blah` for `user.blah`: each part may be shortened. */
 export function abbreviates(short: string, full: string): boolean {
   const shorts = short.split('.');
@@ -100,7 +103,7 @@ function matchesConfig(instance: Instance, key: string, value: string): boolean 
 export function matches(filters: readonly string[], instance: Instance, state: InstanceState | null, initial: boolean): boolean {
   return filters.every((filter) => {
     const at = filter.indexOf('=');
-    if (at < 0) return pattern(filter)?.test(instance.name) === true || instance.name.startsWith(filter);
+    if (at < 0) return matchesName(filter, instance.name);
     if (initial) return true;
     const key = filter.slice(0, at);
     const value = filter.slice(at + 1);

@@ -93,7 +93,7 @@ async function moveOnServer(cli: Cli, name: string, newName: string, remote: str
     ...(flags.config === undefined ? {} : { Config: configOf(flags.config) }),
     ...(flags.device === undefined ? {} : { Devices: await devicesOf(client, name, flags.device) }),
   };
-  const progress = new Progress(cli.quiet, (state) => `Transferring instance: ${state}`);
+  const progress = Progress.timed(cli.quiet, 'Transferring instance');
   try {
     await runOperation(client, progress, { method: 'POST', url: path`/1.0/instances/${name}`, body });
   } catch (error) {

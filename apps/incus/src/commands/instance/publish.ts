@@ -11,7 +11,7 @@ import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { rfc3339 } from '../../input/rfc3339.js';
 import { Progress } from '../../output/progress.js';
-import { printLine } from '../../output/stdio.js';
+import { printLine, printWarning } from '../../output/stdio.js';
 import { deleteReplacedImages, moveAliases } from '../image/alias-reuse.js';
 import { addressesOf, imageSecret, tryAddresses } from './image-source.js';
 
@@ -79,7 +79,9 @@ async function whileStopped<T>(client: IncusClient, name: string, force: boolean
     return await work();
   } finally {
     // The image is made, or the reason why not is on its way: either counts more than a start that fails.
-    await setState(client, name, { action: 'start', timeout: -1, force: true, stateful: false }).catch(() => undefined);
+    await setState(client, name, { action: 'start', timeout: -1, force: true, stateful: false }).catch((error: unknown) =>
+      printWarning(`Instance "${name}" was stopped for publishing and could not be started again: ${messageOf(error)}`),
+    );
   }
 }
 
@@ -171,6 +173,6 @@ async function moveImage({ source, destination, flags, cli }: Job, fingerprint: 
     );
   } finally {
     const removal = source.operation('DELETE', path`/1.0/images/${fingerprint}`).then((operation) => operation.wait());
-    await removal.catch(() => undefined); // an image too many is no reason to fail
+    await removal.catch((error: unknown) => printWarning(`Temporary image ${fingerprint} stays on the source server: ${messageOf(error)}`));
   }
 }

@@ -8,7 +8,7 @@ import type { Call, Command } from '../../cli/command.js';
 import { command } from '../../cli/command.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { boolFlag, intFlag, textFlag } from '../../cli/flags.js';
-import { runOperation, waitFor } from '../../cli/wait.js';
+import { eventsFor, runOperation, waitFor } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { printErrorLine } from '../../output/stdio.js';
 import { attachConsole } from './console.js';
@@ -131,7 +131,7 @@ async function changeOne(verb: Verb, cli: Cli, argument: string, flags: Flags): 
   }
   // A refused request is reported as it is; only work that began has a log to point to.
   const progress = new Progress(cli.quiet);
-  const events = progress.visible ? await client.events({ types: ['operation'] }).catch(() => undefined) : undefined;
+  const events = await eventsFor(client, progress);
   const operation = await client.operation(request.method, request.url, request.body, { events });
   try {
     await waitFor(operation, progress);

@@ -72,11 +72,9 @@ incus network acl create a1 < config.yaml
   descriptionHelp: 'Network ACL description',
   url: () => '/1.0/network-acls',
   fields: () => ({}),
-  strict: true,
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'NetworkACL',
   header: `### The network ACL as YAML. Lines that start with # are ignored.
 ###
 ### A network ACL has rules and configuration items, for example:

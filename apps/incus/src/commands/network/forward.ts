@@ -94,13 +94,11 @@ incus network forward create n1 127.0.0.1 < config.yaml
   url: ([network]) => path`/1.0/networks/${network!}/forwards`,
   nameField: 'listen_address',
   fields: () => ({}),
-  strict: true,
   target: true,
   pendingOnMember: false,
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'NetworkForward',
   header: `### The network forward as YAML. Lines that start with # are ignored.
 ###
 ### A network forward has a default target address and ports with their own

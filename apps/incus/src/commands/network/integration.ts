@@ -35,7 +35,7 @@ incus network integration create o1 ovn < config.yaml
   async run({ cli, args, flags }) {
     const input = await yamlFromStdin<NetworkIntegrationPut>('NetworkIntegrationPut');
     const { client, names } = await locate(KIND, cli, args);
-    const config = input.config ?? pairsOf(flags.config ?? [], (entry) => `Bad key=value pair: ${quoted(entry)}`);
+    const config = { ...input.config, ...pairsOf(flags.config ?? [], (entry) => `Bad key=value pair: ${quoted(entry)}`) };
     await client.post('/1.0/network-integrations', { config, description: input.description ?? '', name: names[0]!, type: args[1]! });
     if (!cli.quiet) printLine(`Network integration ${names[0]!} created`);
   },

@@ -124,13 +124,11 @@ incus network load-balancer create n1 127.0.0.1 < config.yaml
   url: ([network]) => path`/1.0/networks/${network!}/load-balancers`,
   nameField: 'listen_address',
   fields: () => ({}),
-  strict: true,
   target: true,
   pendingOnMember: false,
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'NetworkLoadBalancer',
   header: `### The network load balancer as YAML. Lines that start with # are ignored.
 ###
 ### A load balancer has backends and ports that forward to them, for example:

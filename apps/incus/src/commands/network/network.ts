@@ -46,7 +46,8 @@ incus network create bar network=baz --type ovn
   flags: { type: textFlag('Network type', { short: 't' }) },
   target: true,
   memberConfig: true,
-  fields: (_args, flags) => ({ type: flags['type'] }),
+  inputShape: 'NetworksPost',
+  fields: (_args, flags) => (flags['type'] === '' ? {} : { type: flags['type'] }),
 });
 
 const edit = editVerb(KIND, {

@@ -86,7 +86,7 @@ incus network peer create default peer3 web/default < config.yaml
     if (args[2] === '') throw new Error('Missing target network or integration');
     const [before, after] = splitOnce(args[2]!, '/');
     const [project, target] = args[2]!.includes('/') ? [before, after] : ['', before];
-    const input = await yamlFromStdin<NetworkPeerPut>('NetworkPeerPut', true);
+    const input = await yamlFromStdin<NetworkPeerPut>('NetworkPeerPut');
     const config = { ...input.config, ...pairsOf(args.slice(3), (arg) => `Bad key/value pair: ${arg}`) };
     const to = flags.type === 'local' ? { target_project: project, target_network: target } : { target_integration: target };
     const description = flags.description || (input.description ?? '');
@@ -103,7 +103,6 @@ incus network peer create default peer3 web/default < config.yaml
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'NetworkPeer',
   header: `### The network peer as YAML. Lines that start with # are ignored.
 ###
 ### For example:

@@ -55,13 +55,11 @@ incus network zone record create z1 r1 < config.yaml
   descriptionHelp: 'Record description',
   url: ([zone]) => path`/1.0/network-zones/${zone!}/records`,
   fields: () => ({}),
-  strict: true,
 });
 
 const edit = editVerb(
   { ...KIND, missing: 'Missing network zone record name' },
   {
-    strictShape: 'NetworkZoneRecord',
     shown: 'NetworkZoneRecordPut',
     header: `### The network zone record as YAML. Lines that start with # are ignored.
 ###

@@ -72,11 +72,9 @@ incus network zone create z1 < config.yaml
   descriptionHelp: 'Zone description',
   url: () => '/1.0/network-zones',
   fields: () => ({}),
-  strict: true,
 });
 
 const edit = editVerb(KIND, {
-  strictShape: 'NetworkZone',
   header: `### The network zone as YAML. Lines that start with # are ignored.
 ###
 ### A network zone has configuration items, for example:

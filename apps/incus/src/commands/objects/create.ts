@@ -2,16 +2,17 @@ import type { Call, Command } from '../../cli/command.js';
 import { command } from '../../cli/command.js';
 import { listFlag, textFlag } from '../../cli/flags.js';
 import { readStdin, stdinIsTerminal } from '../../input/key-values.js';
-import { readYaml } from '../../input/yaml-reader.js';
+import { readOptionalYaml } from '../../input/yaml-reader.js';
+import type { ShapeName } from '../../output/shapes.js';
 import { printLine } from '../../output/stdio.js';
 import type { Configured, ObjectKind } from './kind.js';
 import { locate } from './kind.js';
 
-/** What `create < file.yaml` was given; nothing when standard input is a terminal or empty. */
-export async function yamlFromStdin<T extends object>(shape: ObjectKind['shape'], strict = false): Promise<Partial<T>> {
-  if (stdinIsTerminal()) return {};
-  const text = readStdin();
-  return text.trim() === '' ? {} : readYaml<T>(text, shape, { strict });
+/** What `create < file.yaml` was given; nothing when standard input is a terminal or empty. @param shown See `readOptionalYaml`. */
+export async function yamlFromStdin<T extends object>(shape: ShapeName, shown?: ShapeName): Promise<Partial<T>> {
+  const input = stdinIsTerminal() ? undefined : await readOptionalYaml<T & { restore?: string }>(readStdin(), shape, shown);
+  if (input?.restore) throw new Error('The field "restore" cannot be used to create an object. Remove it from the input');
+  return input ?? {};
 }
 
 /** `key=value` arguments. */
@@ -51,8 +52,8 @@ export interface CreateOptions {
   readonly nameField?: string;
   /** Fields besides configuration and description. */
   readonly fields: (args: readonly string[], flags: Readonly<Record<string, unknown>>) => Record<string, unknown>;
-  /** Unknown fields on standard input are mistakes. */
-  readonly strict?: boolean;
+  /** The fields that standard input can set, where they are more than those that can be edited later. */
+  readonly inputShape?: ShapeName;
   readonly flags?: Readonly<Record<string, ReturnType<typeof textFlag>>>;
   /** Takes `--target`. */
   readonly target?: boolean;
@@ -91,7 +92,7 @@ async function create(kind: ObjectKind, options: CreateOptions, words: number, {
   }
   const values = flags as Readonly<Record<string, string>>;
   const member = values['target'] ?? '';
-  const input = await yamlFromStdin<Configured>(kind.putShape, options.strict);
+  const input = await yamlFromStdin<Configured>(options.inputShape ?? kind.putShape, kind.shape);
   const { client, names } = await locate(kind, cli, args, member);
   const complaint = options.complaint ?? ((arg: string): string => `Bad key/value pair: ${arg}`);
   const config = { ...input.config, ...pairsOf(args.slice(words), complaint) };

@@ -167,8 +167,6 @@ export interface EditOptions extends ChangeOptions {
   readonly example?: string;
   /** Comment lines above the YAML. */
   readonly header: string;
-  /** Record the text is read as: with the whole object's, unknown fields are mistakes. */
-  readonly strictShape?: ObjectKind['shape'];
   /** Record that is shown, where it is not the whole object. */
   readonly shown?: ObjectKind['shape'];
 }
@@ -191,20 +189,13 @@ export function editVerb(kind: ObjectKind, options: EditOptions): Command {
         return `${options.header}\n\n${yamlOf(found.value, options.shown ?? kind.shape)}`;
       };
       await editYaml(current, async (text) => {
-        const read = await readYaml<Configured>(text, options.strictShape ?? kind.putShape, { strict: options.strictShape !== undefined });
-        const body = writtenFields(read, kind);
+        const body = await readYaml<Configured>(text, kind.putShape);
         kind.normalise?.(body);
         await client.put(url, body, { etag });
       });
     },
   });
 }
-
-/** Only what may be written, in the form it was read: null where nothing was said. */
-const writtenFields = (read: Configured, kind: ObjectKind): object => {
-  const known = writable(read, kind.putShape) as unknown as Record<string, unknown>;
-  return Object.fromEntries(Object.keys(known).map((key) => [key, (read as unknown as Record<string, unknown>)[key]]));
-};
 
 interface RemoveOptions {
   /** As in "Profile p1 deleted". */

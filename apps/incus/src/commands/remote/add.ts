@@ -6,6 +6,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { fetchServerCertificate } from '@incus/client/server-certificate.js';
 import type { ServerCertificate } from '@incus/client/server-certificate.js';
+import { bareToken } from '@incus/client/token-text.js';
 import type { TrustToken } from '@incus/client/trust-token.js';
 import { decodeTrustToken } from '@incus/client/trust-token.js';
 import type { Cli } from '../../cli/cli.js';
@@ -48,7 +49,7 @@ The client connects by HTTPS. For the "simplestreams" protocol, the URL may cont
     const existing = cli.config.remotes.get(name);
     if (existing !== undefined) throw new Error(`Remote ${name} exists as <${existing.addr}>`);
     const token = decodeTrustToken(address);
-    if (token !== undefined) return addByToken(cli, name, address, token, flags);
+    if (token !== undefined) return addByToken(cli, name, bareToken(address), token, flags);
     if (flags.protocol === 'simplestreams') {
       if (!address.startsWith('https://')) throw new Error('Only https URLs are supported for simplestreams');
       return keep(cli, name, newRemote({ addr: address, public: true, protocol: 'simplestreams' }));
@@ -221,5 +222,5 @@ function confirmCertificate(fingerprint: string): void {
 
 async function redeemToken(name: string, client: IncusClient, flags: Flags): Promise<void> {
   const token = flags.token || askText(`Trust token for ${name}: `);
-  await client.post('/1.0/certificates', { trust_token: token, type: 'client' });
+  await client.post('/1.0/certificates', { trust_token: bareToken(token), type: 'client' });
 }

@@ -1,5 +1,6 @@
-import { createPrivateKey, sign, X509Certificate } from 'node:crypto';
+import { sign } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { certificateOf, pemTextOf, privateKeyOf } from '@incus/client/pem-file.js';
 import { command } from '../../cli/command.js';
 import { quoted } from '../../output/go-text.js';
 import { printLine } from '../../output/stdio.js';
@@ -18,6 +19,8 @@ function secondsOf(text: string): number {
 const encoded = (part: string | Buffer): string => Buffer.from(part).toString('base64url');
 
 /** Newer than 6.0: for programs that cannot show a certificate. */
+const pemFile = (path: string): [pem: string, name: string] => [pemTextOf(readFileSync(path), path), path];
+
 export const getClientToken = command({
   name: 'get-client-token',
   usage: '<expiry>',
@@ -30,8 +33,8 @@ A program that sends it as "Authorization: Bearer TOKEN" may do what this client
   run({ cli, args }) {
     const seconds = secondsOf(args[0]!);
     requireClientCertificate(cli);
-    const key = createPrivateKey(readFileSync(cli.config.path('client.key')));
-    const { fingerprint256 } = new X509Certificate(readFileSync(cli.config.path('client.crt')));
+    const key = privateKeyOf(...pemFile(cli.config.path('client.key')));
+    const { fingerprint256 } = certificateOf(...pemFile(cli.config.path('client.crt')));
     const now = Math.floor(Date.now() / 1000);
     const isRsa = key.asymmetricKeyType === 'rsa';
     const header = { alg: isRsa ? 'RS256' : 'ES384', typ: 'JWT' };

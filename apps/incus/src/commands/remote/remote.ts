@@ -1,5 +1,6 @@
 import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { pemTextOf } from '@incus/client/pem-file.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
@@ -204,7 +205,8 @@ const getClientCertificate = command({
   run({ cli, args, flags }) {
     if (flags.format !== 'pem') throw new Error(`Invalid format ${quoted(flags.format)}`);
     requireClientCertificate(cli);
-    const certificate = readFileSync(cli.config.path('client.crt'));
+    const file = cli.config.path('client.crt');
+    const certificate = pemTextOf(readFileSync(file), file);
     if (args[0] === undefined) printRaw(certificate);
     else writeFileSync(args[0], certificate);
   },

@@ -1,12 +1,7 @@
-import { closeSync, openSync } from 'node:fs';
-import type { Operation } from '@incus/api/operation.js';
 import { path } from '@incus/client/incus-client.js';
-import { RunningOperation } from '@incus/client/running-operation.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
-import { waitFor } from '../../cli/wait.js';
-import { Progress } from '../../output/progress.js';
-import { exportBackup, fileUpload } from '../transfer/backup-file.js';
+import { exportBackup, importBackup, requireReadable } from '../transfer/backup-file.js';
 import { BUCKET } from './bucket-kind.js';
 import { locate } from '../objects/kind.js';
 
@@ -52,17 +47,9 @@ export const importBucket = command({
     if (pool === '') throw new Error('Missing pool name');
     const client = flags.target === '' ? server : server.useTarget(flags.target);
     const file = args[1]!;
-    closeSync(openSync(file, 'r'));
+    requireReadable(file);
     await client.requireExtension('storage_bucket_backup');
-    const progress = new Progress(cli.quiet, (state) => `Importing bucket: ${state}`);
-    const { stream, headers } = fileUpload(file, progress);
-    const name = args[2] ?? '';
-    if (name !== '') headers['X-Incus-name'] = name;
-    try {
-      const { envelope } = await client.post<Operation>(path`/1.0/storage-pools/${pool}/buckets`, stream, { headers });
-      await waitFor(new RunningOperation(client, envelope.metadata), progress);
-    } finally {
-      progress.done();
-    }
+    const url = path`/1.0/storage-pools/${pool}/buckets`;
+    await importBackup({ client, url, file, headers: { 'X-Incus-name': args[2] ?? '' }, quiet: cli.quiet, importing: 'Importing bucket' });
   },
 });

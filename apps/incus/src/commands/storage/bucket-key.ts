@@ -59,13 +59,13 @@ incus storage bucket key create p1 b01 k1 < config.yaml
     'secret-key': textFlag('Secret key (auto-generated if empty)'),
     description: textFlag('Key description'),
   },
-  async run({ cli, args, flags }) {
+  async run({ cli, args, flags, given }) {
     const { client, names } = await locate(KEY, cli, args, flags.target);
-    const input = await yamlFromStdin<StorageBucketKeyPut>('StorageBucketKeyPut', true);
+    const input = await yamlFromStdin<StorageBucketKeyPut>('StorageBucketKeyPut');
     await client.requireExtension('storage_buckets');
     const body = {
       description: flags.description || (input.description ?? ''),
-      role: flags.role || (input.role ?? ''),
+      role: given.has('role') ? flags.role : input.role || flags.role,
       'access-key': flags['access-key'] || (input['access-key'] ?? ''),
       'secret-key': flags['secret-key'] || (input['secret-key'] ?? ''),
       name: names[2]!,

@@ -71,7 +71,7 @@ incus storage bucket create p1 b01 < config.yaml
   flags: { description: textFlag('Bucket description'), target: textFlag('Cluster member name') },
   async run({ cli, args, flags }) {
     const { client, names } = await locate(BUCKET, cli, args, flags.target);
-    const input = await yamlFromStdin<StorageBucketPut>('StorageBucketPut', true);
+    const input = await yamlFromStdin<StorageBucketPut>('StorageBucketPut');
     const config = { ...input.config, ...pairsOf(args.slice(2), (arg) => `Bad key/value pair: ${arg}`) };
     await client.requireExtension('storage_buckets');
     const body = { config, description: flags.description || (input.description ?? ''), name: names[1]! };

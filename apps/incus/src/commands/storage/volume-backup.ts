@@ -1,12 +1,7 @@
-import { closeSync, openSync } from 'node:fs';
-import type { Operation } from '@incus/api/operation.js';
 import { path } from '@incus/client/incus-client.js';
-import { RunningOperation } from '@incus/client/running-operation.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
-import { waitFor } from '../../cli/wait.js';
-import { Progress } from '../../output/progress.js';
-import { exportBackup, fileUpload } from '../transfer/backup-file.js';
+import { exportBackup, importBackup, requireReadable } from '../transfer/backup-file.js';
 import { parseVolume } from './volume-name.js';
 
 const target = textFlag('Cluster member name');
@@ -63,21 +58,14 @@ incus storage volume import default some-installer.iso installer --type=iso
     const { client: server, name: pool } = await cli.resource(args[0]!);
     const client = flags.target === '' ? server : server.useTarget(flags.target);
     const file = args[1]!;
-    closeSync(openSync(file, 'r'));
+    requireReadable(file);
     const name = args[2] ?? '';
     if (flags.type !== '' && !['backup', 'iso'].includes(flags.type)) throw new Error('Import type needs to be "backup" or "iso"');
     const type = flags.type || (file.endsWith('.iso') ? 'iso' : 'backup');
     if (type === 'iso' && name === '') throw new Error('Importing ISO images requires a volume name to be set');
     await client.requireExtension(type === 'iso' ? 'custom_volume_iso' : 'custom_volume_backup');
-    const progress = new Progress(cli.quiet, (state) => `Importing custom volume: ${state}`);
-    const { stream, headers } = fileUpload(file, progress);
-    if (name !== '') headers['X-Incus-name'] = name;
-    if (type === 'iso') headers['X-Incus-type'] = 'iso';
-    try {
-      const { envelope } = await client.post<Operation>(path`/1.0/storage-pools/${pool}/volumes/custom`, stream, { headers });
-      await waitFor(new RunningOperation(client, envelope.metadata), progress);
-    } finally {
-      progress.done();
-    }
+    const url = path`/1.0/storage-pools/${pool}/volumes/custom`;
+    const headers = { 'X-Incus-name': name, 'X-Incus-type': type === 'iso' ? type : '' };
+    await importBackup({ client, url, file, headers, quiet: cli.quiet, importing: 'Importing custom volume' });
   },
 });

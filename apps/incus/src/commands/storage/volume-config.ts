@@ -5,7 +5,7 @@ import type { Versioned } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
-import { parseKeyValues, stdinIsTerminal } from '../../input/key-values.js';
+import { parseKeyValues } from '../../input/key-values.js';
 import { propertyText } from '../../input/properties.js';
 import { edit as editYaml } from '../../input/text-editor.js';
 import { writable } from '../../input/writable.js';
@@ -182,8 +182,7 @@ incus storage volume edit default foo < volume.yaml
   arity: [2, 2],
   flags: { target },
   async run({ cli, args, flags }) {
-    // From a file, the change goes to whichever member has the volume, as in stock.
-    const { client, url, snapshot } = await locateVolume(cli, args, stdinIsTerminal() ? flags.target : '');
+    const { client, url, snapshot } = await locateVolume(cli, args, flags.target);
     const isSnapshot = snapshot !== undefined;
     let etag = '';
     const current = async (): Promise<string> => {

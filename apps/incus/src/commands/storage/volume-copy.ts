@@ -129,7 +129,7 @@ async function targetOf(cli: Cli, argument: string, flags: Flags): Promise<Targe
 async function transfer(cli: Cli, args: readonly string[], flags: Flags, isMove: boolean): Promise<void> {
   const source = await sourceOf(cli, args[0]!, flags);
   const target = await targetOf(cli, args[1]!, flags);
-  const progress = new Progress(cli.quiet, (state) => `${isMove ? 'Moving' : 'Copying'} the storage volume: ${state}`);
+  const progress = Progress.timed(cli.quiet, `${isMove ? 'Moving' : 'Copying'} the storage volume`);
   const withinServer = sameConnection(source.client, target.client) && source.client.target === target.client.target;
   try {
     if (isMove && withinServer) await moveOnServer(source, target, flags, progress);

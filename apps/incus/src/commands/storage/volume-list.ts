@@ -8,7 +8,7 @@ import { parseColumns, rowsOf } from '../../output/columns.js';
 import { byNameAndType } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
-import { serverFilter } from '../instance/list-filter.js';
+import { matchesName, serverFilter } from '../instance/list-filter.js';
 import { volumeUrlOf } from './volume-name.js';
 
 interface Row {
@@ -57,7 +57,9 @@ Columns (-c):
     const everywhere = flags['all-projects'];
     const filter = serverFilter(args.slice(1));
     const query = { recursion: 1, filter: filter || undefined, 'all-projects': everywhere ? 'true' : undefined };
-    const { value } = await client.get<StorageVolume[]>(path`/1.0/storage-pools/${pool}/volumes`, { query });
+    const { value: all } = await client.get<StorageVolume[]>(path`/1.0/storage-pools/${pool}/volumes`, { query });
+    const names = args.slice(1).filter((word) => !word.includes('='));
+    const value = all.filter((volume) => names.every((word) => matchesName(word, volume.name)));
     const columns = chooseColumns(flags.columns, everywhere, await client.isClustered());
     const rows: Row[] = [];
     for (const volume of value) rows.push({ volume, state: columns.includes(USAGE) ? await stateOf(client, pool, volume) : undefined });
@@ -73,7 +75,10 @@ Columns (-c):
 
 async function stateOf(client: IncusClient, pool: string, volume: StorageVolume): Promise<StorageVolumeState | undefined> {
   if (isSnapshot(volume) || volume.type === 'image') return undefined;
-  return (await client.get<StorageVolumeState>(`${volumeUrlOf(pool, volume.type, volume.name)}/state`)).value;
+  // With --all-projects, and in a cluster, the name alone does not identify the volume.
+  const inProject = client.useProject(volume.project || client.project);
+  const owner = volume.location && (await client.isClustered()) ? inProject.useTarget(volume.location) : inProject;
+  return (await owner.get<StorageVolumeState>(`${volumeUrlOf(pool, volume.type, volume.name)}/state`)).value;
 }
 
 /** Columns that would say the same of every volume are left out. */

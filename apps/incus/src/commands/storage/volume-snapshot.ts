@@ -1,3 +1,5 @@
+import type { Operation } from '@incus/api/operation.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
 import type { StorageVolume, StorageVolumeSnapshot, StorageVolumeSnapshotPut } from '@incus/api/storage-volume.js';
 import { command, group } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
@@ -8,6 +10,9 @@ import { checkListFormat, printListing, yamlOf } from '../../output/render.js';
 import { print, printLine } from '../../output/stdio.js';
 import { yamlFromStdin } from '../objects/create.js';
 import { locateVolume } from './volume-name.js';
+import { ifFound } from '../../cli/if-found.js';
+import { watchOperation } from '../../cli/wait.js';
+import { Progress } from '../../output/progress.js';
 
 const target = textFlag('Cluster member name');
 const ZERO_TIME = '0001-01-01T00:00:00Z';
@@ -36,17 +41,29 @@ incus storage volume snapshot create default vol1 snap0 < config.yaml
     const name = args[2] ?? '';
     if (flags.reuse && name !== '') {
       const url = `${volumeUrl}/snapshots/${encodeURIComponent(name)}`;
-      const exists = await client.get(url).then(
-        () => true,
-        () => false, // nothing in the way
-      );
-      if (exists) await (await client.operation('DELETE', url)).wait();
+      if ((await ifFound(client.get(url))) !== undefined) await (await client.operation('DELETE', url)).wait();
     }
     const expiry = isZeroTime(input.expires_at) ? null : input.expires_at;
     const body = { name, expires_at: flags['no-expiry'] ? ZERO_TIME : expiry };
-    await (await client.operation('POST', `${volumeUrl}/snapshots`, body)).wait();
+    const request = { method: 'POST', url: `${volumeUrl}/snapshots`, body };
+    const done = await watchOperation(client, Progress.timed(cli.quiet, 'Creating snapshot'), request);
+    const description = flags.description || (input.description ?? '');
+    if (description !== '') await describe(client, `${request.url}/${encodeURIComponent(name) || nameIn(done)}`, description);
   },
 });
+
+/** The name that the server chose, escaped for a URL. */
+function nameIn({ resources }: Operation): string {
+  const [url] = resources?.['storage_volume_snapshots'] ?? [];
+  if (url === undefined) throw new Error('The snapshot was created, but its description was not set: the server did not return its name');
+  return url.split('?')[0]!.split('/').pop()!;
+}
+
+/** The request that creates a snapshot has no field for the description. */
+async function describe(client: IncusClient, url: string, description: string): Promise<void> {
+  const { value, etag } = await client.get<StorageVolumeSnapshot>(url);
+  await client.put(url, { description, expires_at: value.expires_at }, { etag });
+}
 
 const remove = command({
   name: 'delete',
@@ -117,7 +134,8 @@ const restore = command({
   async run({ cli, args, flags }) {
     const { client, url } = await locateVolume(cli, args, flags.target);
     const { etag } = await client.get<StorageVolume>(url);
-    await client.put(url, { config: null, description: '', restore: args[2]! }, { etag });
+    const progress = Progress.timed(cli.quiet, 'Restoring snapshot');
+    await client.put(url, { config: null, description: '', restore: args[2]! }, { etag }).finally(() => progress.done());
   },
 });
 

@@ -33,15 +33,16 @@ incus storage volume create default foo < config.yaml
     type: textFlag('Content type, block or filesystem', { initial: 'filesystem' }),
     description: textFlag('Volume description'),
   },
-  async run({ cli, args, flags }) {
+  async run({ cli, args, flags, given }) {
     const { client, name: pool } = await cli.resource(args[0]!);
     if (pool === '') throw new Error('Missing pool name');
     const member = flags.target === '' ? client : client.useTarget(flags.target);
-    const input = await yamlFromStdin<StorageVolume>('StorageVolumePut', true);
+    const input = await yamlFromStdin<StorageVolume>('StorageVolume');
     const { type, name } = parseVolume(args[1]!);
     const config = { ...input.config, ...pairsOf(args.slice(2), (arg) => `Bad key=value pair: [${arg}]`) };
     const description = flags.description || (input.description ?? '');
-    await member.post(path`/1.0/storage-pools/${pool}/volumes/${type}`, { config, description, name, type, content_type: flags.type });
+    const contentType = given.has('type') ? flags.type : input.content_type || flags.type;
+    await member.post(path`/1.0/storage-pools/${pool}/volumes/${type}`, { config, description, name, type, content_type: contentType });
     if (!cli.quiet) printLine(`Storage volume ${args[1]!} created`);
   },
 });

@@ -1,53 +1,79 @@
-import { createReadStream, rmSync, statSync } from 'node:fs';
+import { closeSync, createReadStream, openSync, rmSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
+import type { Operation } from '@incus/api/operation.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
-import { runOperation } from '../../cli/wait.js';
+import { RunningOperation } from '@incus/client/running-operation.js';
+import { runOperation, waitFor } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
-import { printRaw } from '../../output/stdio.js';
+import { printRaw, printWarning } from '../../output/stdio.js';
+import { systemErrorText } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
 
-/** Saves what a URL serves, in a file that only its owner may read. A target of `-` is standard output. A partial file is removed. */
-export async function download(client: IncusClient, url: string, target: string, progress: Progress): Promise<void> {
+/** Whether an archive goes to standard output, where nothing else may be printed then. */
+export const isStandardOutput = (file: string): boolean => ['-', '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'].includes(file);
+export const isStandardInput = (file: string): boolean => ['-', '/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'].includes(file);
+
+/** Saves what a URL serves, in a file that only its owner may read, or on standard output. A partial file is removed. */
+async function download(client: IncusClient, url: string, target: string, progress: Progress): Promise<void> {
   const reply = await client.stream('GET', url);
   const total = Number(reply.headers['content-length'] ?? 0) || undefined;
   const onBytes = transferProgress(progress);
-  if (target === '-') {
+  if (isStandardOutput(target)) {
     for await (const chunk of reply) printRaw(chunk as Buffer);
     return;
   }
   const file = await open(target, 'w', 0o600);
   try {
     for await (const chunk of reply) {
-      await file.write(chunk as Buffer);
+      await file.writeFile(chunk as Buffer);
       onBytes((chunk as Buffer).length, total);
     }
   } catch (error) {
-    rmSync(target, { force: true });
+    if ((await file.stat()).isFile()) rmSync(target, { force: true });
     throw error;
   } finally {
     await file.close();
   }
 }
 
-export interface Upload {
-  readonly stream: Readable;
-  readonly headers: Record<string, string>;
+/** Fails early if the file is missing or unreadable. A named pipe is not opened: its writer would take that for the reader. */
+export function requireReadable(file: string): void {
+  if (!isStandardInput(file) && !statSync(file, { throwIfNoEntry: false })?.isFIFO()) closeSync(openSync(file, 'r'));
 }
 
-/** A file as a request body, with its length and progress. */
-export function fileUpload(path: string, progress: Progress): Upload {
-  const { size } = statSync(path);
+export interface BackupImport {
+  readonly client: IncusClient;
+  readonly url: string;
+  readonly file: string;
+  /** Those with an empty value are left out. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly quiet: boolean;
+  /** As in "Importing instance: 10%". */
+  readonly importing: string;
+}
+
+/** Uploads a file, a pipe or standard input, and waits until the server has imported it. */
+export async function importBackup({ client, url, file, quiet, importing, ...wanted }: BackupImport): Promise<void> {
+  const stats = isStandardInput(file) ? undefined : statSync(file);
+  const size = stats?.isFile() ? stats.size : undefined;
+  const progress = new Progress(quiet, (state) => `${importing}: ${state}`);
   const onBytes = transferProgress(progress);
   async function* chunks(): AsyncGenerator<Buffer> {
-    for await (const chunk of createReadStream(path)) {
+    for await (const chunk of stats === undefined ? process.stdin : createReadStream(file)) {
       onBytes((chunk as Buffer).length, size);
       yield chunk as Buffer;
     }
   }
-  const headers = { 'content-type': 'application/octet-stream', 'content-length': String(size) };
-  return { stream: Readable.from(chunks(), { objectMode: false }), headers };
+  const all = { ...wanted.headers, 'content-length': String(size ?? '') };
+  const headers = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== ''));
+  try {
+    const { envelope } = await client.post<Operation>(url, Readable.from(chunks(), { objectMode: false }), { headers });
+    await waitFor(new RunningOperation(client, envelope.metadata), progress);
+  } finally {
+    progress.done();
+  }
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -70,7 +96,8 @@ export interface BackupExport {
 
 /** Has the server make a backup, saves it in a file and removes it from the server. */
 export async function exportBackup(wanted: BackupExport): Promise<void> {
-  const { client, url, quiet } = wanted;
+  const { client, url } = wanted;
+  const quiet = wanted.quiet || isStandardOutput(wanted.file);
   // A backup nobody fetches goes away by itself.
   const body = { name: '', expires_at: new Date(Date.now() + DAY_MS).toISOString(), ...wanted.options };
   const preparing = new Progress(quiet, (state) => `${wanted.preparing}: ${state}`);
@@ -84,10 +111,11 @@ export async function exportBackup(wanted: BackupExport): Promise<void> {
     await download(client, `${backupUrl}/export`, wanted.file, progress);
   } catch (error) {
     progress.done();
+    if (systemErrorText(error) !== undefined) throw error; // the local file failed, not the server
     throw new Error(`${wanted.fetchFailed}: ${messageOf(error)}`, { cause: error });
   } finally {
     const removal = client.operation('DELETE', backupUrl).then((operation) => operation.wait());
-    await removal.catch(() => undefined); // it expires
+    await removal.catch((error: unknown) => printWarning(`Backup "${backup}" stays on the server for a day: ${messageOf(error)}`));
   }
   progress.done('Backup exported successfully!');
 }

@@ -1,0 +1,47 @@
+import { readFileSync } from 'node:fs';
+import { messageOf } from '@incus/base/fault.js';
+import { decodeText } from '@incus/base/text-encoding.js';
+import { lineAt } from '@incus/base/yaml-node.js';
+import { systemErrorText } from '../output/system-error.js';
+
+const IGNORED = /(?:\s|#.*)*/y;
+/** A name, then the separator or the end of the line. */
+const NAME = /(?:export[^\S\n]+)?([^\s=:#"']+)(?:[^\S\n]*([=:])|[^\S\n]*(?:#.*)?$)/my;
+const QUOTED = /[^\S\n]*(?:"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)')[^\S\n]*(?:#.*)?$/my;
+const BARE = /(?![^\S\n]*["'])[^\n]*/y;
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '\\': '\\', '"': '"', $: '$' };
+
+/** Reads an environment file with the quotes, blanks, comments and `export` of Compose. Variables in values are not expanded. */
+export function readEnvironmentFile(file: string): [name: string, value: string][] {
+  const text = decodeText(contentOf(file), file).replace(/\r\n?/g, '\n');
+  let at = 0;
+  const take = (pattern: RegExp): RegExpExecArray | undefined => {
+    pattern.lastIndex = at;
+    const match = pattern.exec(text) ?? undefined;
+    if (match !== undefined) at = pattern.lastIndex;
+    return match;
+  };
+  const fail = (problem: string): never => {
+    throw new Error(`${file}: line ${lineAt(text, at)}: ${problem}`);
+  };
+  const value = (name: string): string => {
+    const [bare] = take(BARE) ?? [];
+    if (bare !== undefined) return bare.replace(/\s#.*/, '').trim();
+    const [, double, single] = take(QUOTED) ?? fail(`the value of ${name} has no closing quote, or text after it`);
+    return double?.replace(/\\(.)/g, (whole, char: string) => ESCAPES[char] ?? whole) ?? single!.replaceAll("\\'", "'");
+  };
+  const variables: [string, string][] = [];
+  for (take(IGNORED); at < text.length; take(IGNORED)) {
+    const [, name = '', separator] = take(NAME) ?? fail('expected NAME=VALUE');
+    variables.push([name, separator === undefined ? '' : value(name)]);
+  }
+  return variables;
+}
+
+function contentOf(file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new Error(`Can't read from environment file: ${systemErrorText(error) ?? `${file}: ${messageOf(error)}`}`, { cause: error });
+  }
+}

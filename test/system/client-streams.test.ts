@@ -1,0 +1,123 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { type CommandResult, programOf, stockClient70, TestDaemon } from '../fixtures/daemon.js';
+import { busyboxImage } from '../fixtures/images/images.js';
+import { Terminal } from '../fixtures/terminal.js';
+
+/** What the command line reads from pipes and writes to them and to terminals, against a daemon with fake drivers. */
+let daemon: TestDaemon;
+
+const environment = (): NodeJS.ProcessEnv => ({
+  ...process.env,
+  PATH: `${join(programOf('ours'), '..')}:${process.env['PATH']}`,
+  INCUS_DIR: daemon.dir,
+  INCUS_CONF: join(daemon.dir, 'client-ours'),
+});
+
+function shell(script: string): CommandResult {
+  const options = { cwd: daemon.dir, env: environment(), encoding: 'utf8', input: '' } as const;
+  const { status, stdout, stderr } = spawnSync('bash', ['-e', '-o', 'pipefail', '-c', script], options);
+  return { status: status ?? 128, stdout, stderr };
+}
+
+function ok(script: string): string {
+  const { status, stdout, stderr } = shell(script);
+  if (status !== 0) throw new Error(`${script}: exit status ${status}\n${stderr}`);
+  return stdout;
+}
+
+beforeAll(async () => {
+  daemon = await TestDaemon.start({ flags: ['--fake'], name: 'client-streams' });
+  const { metadataPath } = await busyboxImage(daemon.dir, { compression: 'gz' });
+  ok(`incus storage create default dir
+    incus profile device add default root disk path=/ pool=default
+    incus image import ${metadataPath} --alias bb
+    incus create bb c1
+    incus storage volume create default v1
+    incus project create other -c features.images=false -c features.profiles=false -c features.networks.zones=true
+    incus launch bb elsewhere --project other
+    incus storage volume create default elsewhere --project other
+    incus network zone create elsewhere.test --project other`);
+}, 120_000);
+afterAll(() => daemon.dispose(), 60_000);
+
+test('the fields of the YAML for a new instance take effect', () => {
+  ok(`echo '{name: v, type: virtual-machine, ephemeral: true, profiles: []}' | incus create --empty -s default`);
+  expect(JSON.parse(ok('incus query /1.0/instances/v'))).toMatchObject({ type: 'virtual-machine', ephemeral: true, profiles: [] });
+  expect(shell(`echo 'type: virtual-machine' | incus create bb wrong`).stderr).toContain('Asked for a VM but image is of type container');
+});
+
+test('the fields of the YAML for other new objects take effect beside the flags', () => {
+  const shown = ok(`echo 'config: {user.a: b}' | incus project create -q merged -c user.c=d
+    incus project show merged
+    echo 'description: noted' | incus storage volume snapshot create default v1
+    incus storage volume snapshot show default v1/snap0`);
+  for (const part of ['user.a: b', 'user.c: d', 'description: noted']) expect(shown).toContain(part);
+});
+
+test('edit takes the output of show, and refuses an empty input', () => {
+  const show = stockClient70() === undefined ? 'incus' : `INCUS_CONF=client-7.0 ${stockClient70()}`;
+  for (const [kind, name] of [
+    ['config', 'c1'],
+    ['image', 'bb'],
+    ['profile', 'default'],
+    ['storage volume', 'default v1'],
+  ]) {
+    ok(`${show} ${kind} show ${name} | incus ${kind} edit ${name}`);
+    expect(shell(`incus ${kind} edit ${name}`)).toMatchObject({ status: 1, stderr: expect.stringContaining('The input is empty') });
+  }
+  expect(shell('incus file edit c1/etc/hostname').stderr).toContain('The input is empty');
+});
+
+test.each([
+  ['export c1 -', 'import - piped'],
+  ['storage volume export default v1 -', 'storage volume import default - piped'],
+  ['storage volume export default v1 /dev/stdout', 'storage volume import default <(cat) named-pipe'],
+  ['image export bb -', 'image import - --project merged'],
+])('"%s" writes only the archive, and "%s" reads it', (exporting, importing) => {
+  expect(shell(`incus ${exporting} | cat >archive; gzip -t archive`)).toEqual({ status: 0, stdout: '', stderr: '' });
+  ok(`cat archive | incus ${importing}`);
+});
+
+test('the logs of an instance that never ran are empty', () => {
+  expect(ok('incus info c1 --show-log')).toMatch(/\nLog:\n+$/);
+  expect(ok('incus console c1 --show-log').trim()).toBe('');
+});
+
+test.each([
+  ['list', 'elsewhere'],
+  ['image list', 'merged'],
+  ['profile list', 'merged'],
+  ['storage volume list default', 'elsewhere'],
+  ['network zone list', 'elsewhere.test'],
+  ['network list', ''],
+  ['network list-allocations', ''],
+  ['operation list', ''],
+])('every column of "%s" works with --all-projects', (list, part) => {
+  const letters = [...ok(`incus ${list} --help`).matchAll(/^\s*(\w) - (.*)/gm)].filter(([, , about]) => !/location/i.test(about!));
+  expect(letters.length).toBeGreaterThan(2);
+  expect(ok(`incus ${list} --all-projects -f csv -c ${letters.map(([, letter]) => letter).join('')}`)).toContain(part);
+});
+
+test('filters apply with --all-projects', () => {
+  expect(ok('incus image list --all-projects -f csv type=virtual-machine')).toBe('');
+  expect(ok('incus storage volume list default --all-projects -f csv -c en else type=custom')).toBe('other,elsewhere\n');
+});
+
+test.each([
+  ['snapshot create c1 one', 'Creating snapshot: '],
+  ['snapshot restore c1 one', 'Restoring snapshot: '],
+  ['copy c1 copied', 'Transferring instance: '],
+  ['move copied --target-project other', 'Transferring instance: '],
+  ['storage volume snapshot restore default v1 snap0', 'Restoring snapshot: '],
+])('"%s" shows progress on a terminal', async (line, text) => {
+  const terminal = new Terminal(programOf('ours'), line.split(' '), { columns: 80, rows: 24, env: environment() });
+  expect([await terminal.exitCode(60_000), terminal.output]).toEqual([0, expect.stringContaining(text)]);
+});
+
+test('there is no progress on a pipe or with --quiet', async () => {
+  const script = 'incus snapshot create c1 two | cat; incus snapshot restore c1 two --quiet';
+  const terminal = new Terminal('sh', ['-c', script], { columns: 80, rows: 24, env: environment() });
+  expect([await terminal.exitCode(60_000), terminal.output]).toEqual([0, '']);
+});
