@@ -22,7 +22,7 @@ type BringsNoFiles =
   | `${string}Path`
   | ('name' | 'version' | 'remote' | 'showsImages' | 'cachesImages' | 'boundSnapshots' | 'resources' | 'setSize' | 'delegateVolume')
   | ('canStreamSnapshots' | 'reachSnapshot' | 'snapshotsAtomically' | 'rewriteSnapshot' | 'openFiles' | 'stop' | 'usageBytes')
-  | ('transferTypes' | 'prepareVolume');
+  | ('transferTypes' | 'prepareVolume' | 'reachVolume' | 'checkForeignObjects');
 
 interface Trip {
   readonly bed: Bed;

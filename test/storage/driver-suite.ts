@@ -14,7 +14,7 @@ export interface Case {
   readonly name: string;
   readonly run: (bed: Bed) => Promise<void>;
   readonly needsLimits?: boolean;
-  /** The kinds of pools that have the feature. */
+  /** The kinds of pools that have the feature. Default: all. */
   readonly kinds?: readonly string[];
 }
 

@@ -6,7 +6,10 @@ import { join } from 'node:path';
 import { Bed, KINDS, type Place } from './bed.js';
 import { CONTENT_CASES } from './content-cases.js';
 import { CRASHES } from './crashes.js';
+import { DAMAGE_CASES } from './damage-cases.js';
 import { CASES } from './driver-suite.js';
+import { FOREIGN_CASES } from './foreign-cases.js';
+import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
 import { KEY_CASES } from './key-cases.js';
 import { OWNERSHIP_CASES } from './ownership-cases.js';
 import { STREAM_CASES } from './stream-cases.js';
@@ -59,7 +62,8 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
     // All cases share a pool, which takes longer to make than most of them need.
     let bed = await Bed.make(kind, place);
     let count = 1;
-    const own = [...OWNERSHIP_CASES, ...KEY_CASES, ...STREAM_CASES, ...CONTENT_CASES].filter((one) => one.kinds?.includes(name));
+    const groups = [OWNERSHIP_CASES, FOREIGN_CASES, FOREIGN_ZFS_CASES, DAMAGE_CASES, KEY_CASES, STREAM_CASES, CONTENT_CASES];
+    const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
     const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
     for (const one of cases.filter((candidate) => new RegExp(match).test(candidate.name))) {
       const passed = await tell(one.name, async () => {

@@ -213,13 +213,18 @@ describe('volumes', () => {
     expect(await readdir(join(pool.path, 'containers-snapshots'))).toEqual([]);
   });
 
-  test('deleting does not follow what is mounted inside', async () => {
+  test('deleting is refused while a file system is mounted inside', async () => {
     await launch('c1');
     const inside = join(driver.volumePath(pool, container('c1')), 'rootfs/mnt');
     const outside = join(incusDir, 'outside');
     await mkdir(outside);
     await writeFile(join(outside, 'precious'), '');
     await exec('mount', ['--bind', outside, inside]);
+    try {
+      await expect(driver.deleteVolume(pool, container('c1'))).rejects.toThrow(`run "umount ${inside}"`);
+    } finally {
+      await exec('umount', [inside]);
+    }
     await driver.deleteVolume(pool, container('c1'));
     await driver.settled(pool);
     expect(await readdir(join(pool.path, '.trash'))).toEqual([]);
@@ -263,7 +268,7 @@ describe('nothing half-made stays', () => {
     await driver.stop();
     await mkdir(join(pool.path, '.staging/clone-1234/rootfs'), { recursive: true });
     await mkdir(join(pool.path, '.trash/5678/rootfs'), { recursive: true });
-    await mkdir(join(pool.path, 'images/half-made'));
+    await mkdir(join(pool.path, 'images', `${image.fingerprint}.half-made`));
     driver = makeDriver();
     await driver.mountPool(pool);
     await driver.settled(pool);

@@ -51,6 +51,7 @@ import { snapshotEvent } from './snapshots/snapshot-render.js';
 import { SpecBuilder } from './spec-builder.js';
 import { configChanges, hostNaming, READY_KEY, withCloudInitId, withVolatile } from './volatile-keys.js';
 import { admit } from './instance-admission.js';
+import { ForeignObjects } from '../volumes/foreign-objects.port.js';
 
 /** Changes an instance's configuration, name and existence. */
 @Injectable()
@@ -66,6 +67,7 @@ export class InstanceChangeService implements EphemeralRemover {
     @NicAttachments private readonly networks: NicAttachments,
     @Inject(GuestEvents) private readonly guests: GuestEvents,
     @Log private readonly log: Log,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** What the instance would be with `put`. Checks everything; changes nothing. @throws Fault */
@@ -283,6 +285,7 @@ export class InstanceChangeService implements EphemeralRemover {
       if (this.store.readNow((view) => findInstance(view, instance.project, instance.name))?.id !== instance.id)
         throw new Fault('not-found', 'Instance not found');
       this.checkDelete(instance);
+      await this.foreign.check(this.specs.volumeOf(instance), { action: 'delete' });
       await this.removeNow(caller, instance);
     });
   }
@@ -290,6 +293,8 @@ export class InstanceChangeService implements EphemeralRemover {
   /** Called from within the instance's turn or after it ended by itself. */
   async removeAfterStop(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     if (this.runtime.isRunning(instance.id)) return;
+    // An ephemeral instance has no client that could act on a refusal.
+    await this.foreign.check(this.specs.volumeOf(instance), { action: 'delete', setsAside: true });
     await this.removeNow(caller, instance);
   }
 

@@ -189,6 +189,7 @@ export class InstancePowerService {
         nodeId === instance.nodeId ? this.runtime.isActive(id) : config['volatile.last_state.power'] === 'RUNNING',
       );
     });
+    await this.volumes.reach(this.specs.volumeOf(instance));
     const spec = await this.specs.complete(instance, leaseEpoch);
     const driver = this.runtime.driver(instance.type);
     // Nothing to undo: names and addresses are the instance's, whether it runs or not.

@@ -62,6 +62,8 @@ export interface InstanceVolumes {
   unlink(volume: InstanceVolume): void;
   /** What a member that is gone had begun with the volume is taken back, and the volume is linked here. */
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
+  /** Before the directory is used. @throws Fault that names a volume that is damaged or locked */
+  reach(volume: InstanceVolume): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;

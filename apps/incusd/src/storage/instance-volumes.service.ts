@@ -171,6 +171,11 @@ export class InstanceVolumesService implements InstanceVolumes {
     this.link(volume);
   }
 
+  async reach(volume: InstanceVolume): Promise<void> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    await driver.reachVolume?.(spec, refOf(volume));
+  }
+
   path(volume: InstanceVolume): string {
     const { driver, spec } = this.mounts.usable(volume.pool);
     return driver.volumePath(spec, refOf(volume));
@@ -198,6 +203,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       return getStorageVolume(view, { pool, project: effective, type: 'custom', name });
     });
     await this.turns.requireNoNbd(volume);
+    await driver.reachVolume?.(spec, customRef(volume));
     return {
       path: driver.volumePath(spec, customRef(volume)),
       content: volume.contentType,

@@ -42,6 +42,7 @@ import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshots/volume
 import { VolumeTurns } from './volume-turns.js';
 import { admitVolume } from '@incus/db/admission/admission.js';
 import { validateChanges } from '@incus/api/stored-values.js';
+import { ForeignObjects } from '../volumes/foreign-objects.port.js';
 
 /** What the ETag of a volume covers, in the contract's order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -59,6 +60,7 @@ export class StorageVolumesService {
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Inject(VolumeNotes) private readonly notes: VolumeNotes,
     @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @param type Undefined: of every type. */
@@ -185,10 +187,14 @@ export class StorageVolumesService {
     const volume = await this.store.read((view) => this.find(caller, view, named));
     if (type !== 'custom' && type !== 'image')
       throw invalid(`Storage volumes of type ${quote(type)} cannot be deleted with the storage API`);
+    const unused = (view: View): StorageVolumeRecord => {
+      const found = getStorageVolume(view, volume);
+      if (type === 'custom' && this.users(view, found).length > 0) throw invalid('The storage volume is still in use');
+      return found;
+    };
     const work = async (): Promise<void> => {
       await this.store.transaction(async (tx) => {
-        const found = getStorageVolume(tx, volume);
-        if (type === 'custom' && this.users(tx, found).length > 0) throw invalid('The storage volume is still in use');
+        const found = unused(tx);
         for (const { name } of listVolumeSnapshots(tx, found.id))
           tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-deleted', found, name));
         await deleteStorageVolume(tx, found.id);
@@ -198,7 +204,12 @@ export class StorageVolumesService {
       await this.backups.removeAll(volumePlace(volume));
       await removeWithSnapshots({ driver, spec }, refOf(volume));
     };
-    await this.turns.run(volume, () => (type === 'custom' ? this.notes.removal(volume, work) : work()));
+    await this.turns.run(volume, async () => {
+      await this.store.read(unused);
+      // An unpacked image is a cache: the pool sets it aside where it can.
+      await this.foreign.check(volume, { action: 'delete', setsAside: type === 'image' });
+      await (type === 'custom' ? this.notes.removal(volume, work) : work());
+    });
   }
 
   /** Which volumes of a pool belong to what the caller asked for. */

@@ -49,6 +49,8 @@ import { VolumeMoveService } from './volume-move.service.js';
 import { VolumeNotes } from './volume-notes.js';
 import { VolumeRecovery } from './volume-recovery.js';
 import { VolumeTurns } from './volume-turns.js';
+import { ForeignObjects } from '../volumes/foreign-objects.port.js';
+import { ForeignObjectsService } from './foreign-objects.service.js';
 
 /** As many images as a small fleet launches from in turn; the pause keeps a burst of launches free of copying. */
 const SPARES = { countMax: 4, quietMs: 250 };
@@ -73,6 +75,7 @@ const ports = [
   { provide: InstanceVolumeSnapshots.token, useExisting: InstanceVolumeSnapshotsService },
   { provide: InstanceVolumeTransfers.token, useExisting: InstanceVolumeTransfersService },
   { provide: UnpackedImages.token, useExisting: UnpackedImagesService },
+  { provide: ForeignObjects.token, useExisting: ForeignObjectsService },
   { provide: StorageFacts.token, useExisting: StorageFactsService },
 ];
 
@@ -119,6 +122,7 @@ const ports = [
     InstanceVolumeSnapshotsService,
     InstanceVolumeTransfersService,
     UnpackedImagesService,
+    ForeignObjectsService,
     StorageFactsService,
     ...ports,
   ],

@@ -193,7 +193,7 @@ export class VolumeCopyService {
       ? compareSnapshots(found.wanted, found.has, { excludeOlder, resolutionMs: 1 })
       : { missing: [], extra: [] };
     await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
-    for (const snapshot of extra) await this.snapshots.removeInTurn(caller, this.kind, found.volume, snapshot);
+    await this.snapshots.prepareRefresh(caller, this.kind, found.volume, extra);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
     if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return;
     for (const snapshot of missing)

@@ -33,6 +33,7 @@ import { volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.j
 import { VolumeTurns } from './volume-turns.js';
 import { isUsedByRunning } from './volume-users.js';
 import { validateChanges } from '@incus/api/stored-values.js';
+import { ForeignObjects } from '../volumes/foreign-objects.port.js';
 
 interface Plan {
   readonly from: StorageVolumeRecord;
@@ -51,6 +52,7 @@ export class VolumeMoveService {
     @Inject(VolumeCopyService) private readonly copies: VolumeCopyService,
     @Inject(BackupFiles) private readonly backups: BackupFiles,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @returns The operation of a move; a new name alone is given at once. */
@@ -136,6 +138,7 @@ export class VolumeMoveService {
   /** The copy becomes the volume in one transaction; what is left of the former one goes then, or at the next start. */
   private async moveToPool(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { from, to } = plan;
+    await this.foreign.check(from, { action: 'move' });
     await this.notes.removal(from, async () => {
       await this.notes.creation(to, (undo) =>
         this.notes.rename({ from, to }, async () => {

@@ -10,6 +10,7 @@ export interface UsablePool {
 /** What a copy in another pool is made of. Its driver only reads what lies there, so a snapshot has to be there. */
 export async function copySource(source: UsablePool, from: VolumeRef | SnapshotRef, target: UsablePool): Promise<CopySource> {
   if (source.driver !== target.driver) await requireNoChildren(source, from);
+  if (!('snapshot' in from)) await source.driver.reachVolume?.(source.spec, from);
   if ('snapshot' in from && source.spec.path !== target.spec.path) await source.driver.reachSnapshot(source.spec, from);
   return { pool: source.spec, from };
 }

@@ -44,7 +44,7 @@ export async function openArchive(file: string): Promise<ArchiveStream> {
   }
   if (packing.decompressor === undefined) return plainTar(file);
   // Takes a quarter of the time of others, but need not be installed.
-  if (packing.extension === '.tar.gz') return throughProgram(['igzip', '-dc'], file).catch(() => gunzipped(file));
+  if (packing.extension === '.tar.gz') return throughIgzip(file);
   return throughProgram(packing.decompressor, file);
 }
 
@@ -53,6 +53,17 @@ export async function letNobodyRead(file: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   await chown(file, 0, NOBODY);
   await chmod(file, 0o640);
+}
+
+async function throughIgzip(file: string): Promise<ArchiveStream> {
+  try {
+    return await throughProgram(['igzip', '-dc'], file);
+  } catch (error) {
+    // A missing program gives EACCES when the PATH has a directory that nobody but root may search.
+    const { code = '' } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)) return gunzipped(file);
+    throw error;
+  }
 }
 
 function plainTar(file: string): ArchiveStream {
@@ -120,8 +131,9 @@ function inputPosition(pid: number): () => number {
     askedAtMs = performance.now();
     try {
       bytes = Number(/^pos:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/0`, 'latin1'))?.[1] ?? bytes);
-    } catch {
-      // It has ended: everything is read, or its end will be told.
+    } catch (error) {
+      // The program has ended, or is not ours to inspect once it runs as nobody. Its exit status is checked separately.
+      if (!['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
     return bytes;
   };

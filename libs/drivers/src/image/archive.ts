@@ -9,6 +9,7 @@ import { detectPacking } from './compression.js';
 import { unpackDisk } from './disk-image.js';
 import { encodeEntry, endOfArchive, padding, type TarEntry } from './tar-format.js';
 import { TarReader } from './tar-reader.js';
+import { ifPresent } from '../host/if-present.js';
 
 /** Where an unpacked image comes from: the files in INCUS_DIR/images. */
 export interface ImageArchives {
@@ -63,7 +64,7 @@ export async function unpackImage(image: ImageArchives, directory: string, optio
     const onProgress = (read: number): void => options.onProgress?.(before + read, total);
     await unpackArchive(image.rootfsPath, rootfs, 'rootfs', policy, { ...options, onProgress });
   }
-  const found = await lstat(rootfs).catch(() => undefined);
+  const found = await ifPresent(lstat(rootfs));
   if (found?.isDirectory() !== true) throw invalid('Image is missing a rootfs');
 }
 
@@ -71,7 +72,7 @@ export async function unpackImage(image: ImageArchives, directory: string, optio
 async function diskOf({ rootfsPath }: ImageArchives, directory: string): Promise<string | undefined> {
   if (rootfsPath !== undefined) return (await detectPacking(rootfsPath)).content === 'disk' ? rootfsPath : undefined;
   const unified = join(directory, PACKED_DISK);
-  return (await lstat(unified).catch(() => undefined)) === undefined ? undefined : unified;
+  return (await ifPresent(lstat(unified))) === undefined ? undefined : unified;
 }
 
 async function packedBytes(file: string): Promise<number> {
@@ -211,7 +212,7 @@ const NO_SPACE = /No space left on device|Wrote only \d+ of \d+ bytes/;
 
 /** tar is gone before its time: out of space is the usual reason and gets the stock daemon's words. */
 async function explain(error: unknown, directory: string, said: string, status: number): Promise<Fault> {
-  const space = await statfs(directory).catch(() => undefined);
+  const space = await ifPresent(statfs(directory));
   if ((space !== undefined && space.bfree < 10) || NO_SPACE.test(said)) {
     return new Fault('internal', 'Unable to unpack image, run out of disk space', { said }, { cause: error });
   }

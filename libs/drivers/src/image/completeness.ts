@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream';
-import { corrupt } from './corrupt-archive.js';
+import { corrupt, corruptionOf } from './corrupt-archive.js';
 import { openArchive, writeTo } from './archive-stream.js';
 import { ByteSource } from './byte-source.js';
 import { MAGIC_BYTES, knownPacking, type Packing } from './compression.js';
@@ -145,12 +145,13 @@ class Walk {
   constructor(pass: (stream: AsyncIterable<Buffer>) => Promise<boolean>) {
     this.copy.on('error', () => undefined);
     this.outcome = pass(this.copy).finally(() => this.copy.destroy());
+    // `take` and `finish` throw it.
     this.outcome.catch(() => undefined);
   }
 
   /** @throws What the walk ended with */
   async take(chunk: Buffer): Promise<void> {
-    // It may know enough before the end.
+    // It may know enough before the end. A write fails only when the walk has ended, and its outcome follows.
     if (!this.copy.destroyed) await writeTo(this.copy, chunk).catch(() => undefined);
     if (this.copy.destroyed) await this.outcome;
   }
@@ -175,7 +176,9 @@ async function unpackToNowhere(path: string): Promise<void> {
       if (left < 0) throw corrupt('it does not end');
     }
     await archive.finish();
-  } catch {
+  } catch (error) {
+    // A failed read or a missing decompressor says nothing about the archive.
+    if (corruptionOf(error) === undefined) throw error;
     throw corrupt(left < 0 ? 'it does not end' : 'it ends early');
   } finally {
     archive.close();

@@ -12,6 +12,7 @@ import { diskBytesIn, holdsDisk, requireDisk } from '../storage/disk-file.js';
 import { PACKED_DISK } from './archive-policy.js';
 import { packDisk } from './disk-image.js';
 import { gzip } from './gzip.js';
+import { ifPresent } from '../host/if-present.js';
 
 /** A volume to be made into an image. */
 export interface PackRequest {
@@ -154,7 +155,7 @@ export function imageMetadataYaml(metadata: ImageMetadata): string {
 }
 
 async function treesOf(volumePath: string): Promise<string[]> {
-  const templates = await lstat(join(volumePath, 'templates')).catch(() => undefined);
+  const templates = await ifPresent(lstat(join(volumePath, 'templates')));
   const rootfs = (await holdsDisk(volumePath)) ? [] : ['rootfs'];
   return templates?.isDirectory() === true ? [...rootfs, 'templates'] : rootfs;
 }

@@ -121,7 +121,9 @@ async function mount(pool: PoolSpec, life: Life): Promise<MountedTrees> {
   for (const path of empty.keys()) makePlace(path);
   for (const folder of folders.filter((name) => name.endsWith('-snapshots')))
     for (const path of below(join(pool.path, folder))) if (readdirSync(path).length === 0) rmSync(path, { recursive: true });
-  const trees = new TreesWithDisks(pool, new FolderTrees(life), new FolderTrees(life), NO_LIMITS);
+  const trees = new TreesWithDisks(pool, new FolderTrees(life), new FolderTrees(life), NO_LIMITS, (_what, error) => {
+    throw error;
+  });
   return (await trees.finishSteps()) ? mount(pool, life) : { trees, limits: trees };
 }
 

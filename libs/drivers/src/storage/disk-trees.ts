@@ -4,16 +4,19 @@ import { cp, open, readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { bytesOf } from '../host/block-device.js';
+import { DamagedTrees } from './damaged-trees.js';
 import { copyDisk } from './disk-content.js';
 import { DEVICE_LINK, DISK_FILE, diskIn, fileDisk, ROUNDING_BYTES, type VolumeDisk } from './disk-file.js';
 import type { CopySource, PoolSpec, VolumeSpec } from './driver.js';
+import { mountsIn, refuseForeign } from './foreign-objects.js';
+import { type OnProblem, reporting } from './programs.js';
 import { arrangeDiskPlaces, arrangePlaces, type Mountable } from './mounted-places.js';
 import type { TreeLimits } from './tree.driver.js';
 import { removeTree } from './tree-removal.js';
-import type { FileTrees, Trees } from './trees.js';
+import type { FileTrees, ForeignObject, ForeignSearch, Trees } from './trees.js';
 import { requireUnchanged } from './volume-config.js';
 import { isDisk, stateBytesOf } from './volume-content.js';
-import { disksOf, FORMER, inSnapshots, sourcePath } from './volume-layout.js';
+import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from './volume-layout.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
 export interface DiskTrees extends FileTrees {
@@ -26,9 +29,6 @@ export interface DiskTrees extends FileTrees {
   /** What would be free if the disk were removed; undefined when nobody counts. */
   usedBytes(path: string): Promise<number | undefined>;
 }
-
-/** What is done to a volume in two steps, while it is done: a file for each. */
-const STEPS = '.steps';
 
 /** Makes and sizes the disk at a place. */
 export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): VolumeDisk {
@@ -61,6 +61,8 @@ export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): Vo
 export class TreesWithDisks implements Trees, TreeLimits {
   readonly clonesAtOnce: boolean;
   readonly snapshotsAtomically: boolean;
+  readonly areMounts = true;
+  private readonly damaged: DamagedTrees;
   /** Trees in the making that will be disks. */
   private readonly bare = new Set<string>();
   /** What trees in the making will be, where that is known. */
@@ -71,7 +73,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
     private readonly files: FileTrees,
     private readonly disks: DiskTrees,
     private readonly limits: TreeLimits,
+    private readonly onProblem: OnProblem,
   ) {
+    this.damaged = new DamagedTrees(pool, (path) => this.reach(path), onProblem);
     this.clonesAtOnce = files.clonesAtOnce;
     this.snapshotsAtomically = files.snapshotsAtomically === true;
   }
@@ -122,6 +126,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+    await this.requireUsable(from);
     if (this.hasDisk(from)) {
       await this.flush(from);
       await this.disks.clone(this.placeOf(from), this.placeOf(path), signal);
@@ -132,6 +137,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
 
   /** Beside a disk there are few files. */
   async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
+    await this.requireUsable(image);
     const hasDisk = this.hasDisk(image);
     if (hasDisk) await this.disks.cloneImage(this.placeOf(image), this.placeOf(path), signal, volume);
     await this.files.cloneImage(image, path, signal, hasDisk && volume !== undefined ? besideDisk(volume) : volume);
@@ -139,6 +145,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
 
   async freeze(source: CopySource, path: string): Promise<boolean> {
     const from = sourcePath(source);
+    await this.requireUsable(from);
     if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
     await this.flush(from);
     return this.noted({ to: path }, async () => {
@@ -160,15 +167,30 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
+    if (!this.damaged.has(from)) return this.moveParts(from, to, volume, (trees, ...args) => trees.move(...args));
+    // A restore replaces a damaged volume, which cannot be mounted under its new name either.
+    await this.damaged.delete(from);
+    try {
+      await this.moveParts(from, to, volume, async (trees, source, target) => {
+        await trees.move(source, target, volume).catch((error: unknown) => {
+          if (existsSync(source) || !existsSync(target)) throw error;
+        });
+      });
+    } finally {
+      await this.damaged.add(existsSync(from) ? from : to);
+    }
+  }
+
+  private async moveParts(from: string, to: string, volume: VolumeSpec | undefined, move: MovePart): Promise<void> {
     this.planned.delete(from);
-    if (!this.hasDisk(from)) return this.files.move(from, to, volume);
+    if (!this.hasDisk(from)) return move(this.files, from, to, volume);
     // The disk of a new volume may be younger than its limits.
     if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
     await this.noted({ from, to }, async () => {
       const isBare = this.isBare(from);
-      await this.disks.move(this.placeOf(from), this.placeOf(to));
+      await move(this.disks, this.placeOf(from), this.placeOf(to));
       if (isBare) renameSync(from, to);
-      else await this.files.move(from, to, volume);
+      else await move(this.files, from, to, volume);
       this.bare.delete(from);
       removeEmptyFolder(this.placeOf(from));
     });
@@ -179,9 +201,39 @@ export class TreesWithDisks implements Trees, TreeLimits {
     if (!this.isBare(path)) await this.files.reach(path);
   }
 
+  requireUsable(path: string): Promise<void> {
+    return this.damaged.requireUsable(path);
+  }
+
+  async foreignObjects(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]> {
+    const [files, disks] = [paths.filter((path) => !this.isBare(path)), paths.filter((path) => this.hasDisk(path))];
+    const restored = search.restored === undefined ? undefined : this.placeOf(search.restored);
+    const places = disks.map((path) => this.placeOf(path));
+    return [
+      ...((await this.files.foreignObjects?.(files, search)) ?? []),
+      ...((await this.disks.foreignObjects?.(places, { ...search, restored })) ?? []),
+    ];
+  }
+
+  async asForeign(path: string): Promise<ForeignObject[]> {
+    const ofDisk = this.hasDisk(path) ? await this.disks.asForeign?.(this.placeOf(path)) : [];
+    return [...(ofDisk ?? []), ...((this.isBare(path) ? [] : await this.files.asForeign?.(path)) ?? [])];
+  }
+
+  async carrySettings(former: string, path: string): Promise<void> {
+    if (this.hasDisk(former) && this.hasDisk(path)) await this.disks.carrySettings?.(this.placeOf(former), this.placeOf(path));
+    if (!this.isBare(former) && !this.isBare(path)) await this.files.carrySettings?.(former, path);
+  }
+
   async discard(path: string): Promise<void> {
     this.planned.delete(path);
     const [hasDisk, isBare] = [this.hasDisk(path), this.isBare(path)];
+    // For both parts at once: a VM must not lose one and keep the other.
+    if (!path.startsWith(join(this.pool.path, STAGING)) && existsSync(path)) {
+      const found = [...(await mountsIn([path], this)), ...(await this.foreignObjects([path], { setsAside: true }))];
+      refuseForeign(`remove "${relative(this.pool.path, path)}"`, found);
+    }
+    await this.damaged.delete(path);
     // A former content without its files is no content: nobody may go back to it.
     const isFormer = dirname(path) === join(this.pool.path, FORMER);
     const files = async (): Promise<void> => (isBare ? removeBare(path) : this.files.discard(path));
@@ -215,8 +267,12 @@ export class TreesWithDisks implements Trees, TreeLimits {
    */
   async arrange(files: ReadonlyMap<string, Mountable | undefined>, disks: readonly string[]): Promise<boolean> {
     await arrangeDiskPlaces(disksOf(this.pool), disks);
-    for (const place of disks) if (!inSnapshots(this.pool, place)) await this.disks.reach(place);
-    await arrangePlaces(this.pool, new Map([...files, ...emptyPlaces(this.pool, disks)]));
+    const onDamage = (path: string, error: unknown): Promise<void> => this.damaged.add(path, error);
+    await arrangePlaces(this.pool, new Map([...files, ...emptyPlaces(this.pool, disks)]), { onDamage, onProblem: this.onProblem });
+    for (const place of disks.filter((one) => !inSnapshots(this.pool, one))) {
+      const path = join(this.pool.path, relative(disksOf(this.pool).path, place));
+      await this.disks.reach(place).catch((error: unknown) => onDamage(path, error));
+    }
     return this.finishSteps();
   }
 
@@ -228,14 +284,23 @@ export class TreesWithDisks implements Trees, TreeLimits {
     const folder = join(this.pool.path, STEPS);
     let hasChanged = false;
     for (const name of existsSync(folder) ? readdirSync(folder) : []) {
-      // One that is not complete was written before anything was done.
-      if (!name.endsWith('.new'))
-        hasChanged = (await this.settle(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
-      rmSync(join(folder, name));
+      await reporting(this.onProblem, `Failed to finish the interrupted step "${join(folder, name)}"`, async () => {
+        // One that is not complete was written before anything was done.
+        if (!name.endsWith('.new'))
+          hasChanged = (await this.settle(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
+        rmSync(join(folder, name));
+      });
     }
+    // A disk that could not be moved back looks like a former one.
+    if (existsSync(folder) && readdirSync(folder).length > 0) return hasChanged;
     const former = join(disksOf(this.pool).path, FORMER);
-    for (const name of readdirSync(former))
-      if (!existsSync(join(this.pool.path, FORMER, name))) await this.disks.discard(join(former, name));
+    for (const name of readdirSync(former).filter((one) => !existsSync(join(this.pool.path, FORMER, one)))) {
+      const place = join(former, name);
+      await reporting(this.onProblem, `Failed to remove the former disk "${name}"`, async () => {
+        refuseForeign(`remove "${name}"`, (await this.disks.foreignObjects?.([place], { setsAside: true })) ?? []);
+        await this.disks.discard(place);
+      });
+    }
     return hasChanged;
   }
 
@@ -325,6 +390,8 @@ export function emptyPlaces(pool: PoolSpec, places: readonly string[]): Map<stri
 export async function removeDiskPlaces(pool: PoolSpec): Promise<void> {
   for (const path of [disksOf(pool).path, join(pool.path, STEPS)]) if (existsSync(path)) await removeTree(path);
 }
+
+type MovePart = (trees: FileTrees, from: string, to: string, volume?: VolumeSpec) => Promise<void>;
 
 interface Step {
   /** Where a disk was. Undefined: it is made. */

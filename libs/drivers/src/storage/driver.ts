@@ -58,6 +58,16 @@ export interface CopySource {
   readonly from: VolumeRef | SnapshotRef;
 }
 
+/** A change that removes a volume, its content or a snapshot, or takes it away from its path. */
+export interface PlannedChange {
+  /** `restore` is asked with the snapshot. `replace`: a refresh or rebuild. `move`: to another pool or member. */
+  readonly action: 'delete' | 'move' | 'rename' | 'replace' | 'restore';
+  /** The volume's snapshots in the database. Any other one in the pool is foreign. Undefined: all are ours. */
+  readonly storedSnapshots?: ReadonlySet<string>;
+  /** Objects that the pool can set aside are no reason to refuse. */
+  readonly setsAside?: boolean;
+}
+
 export interface ReplicationOrder {
   /** Oldest first. */
   readonly snapshots: readonly string[];
@@ -130,6 +140,13 @@ export interface StorageDriver {
   /** Absolute path of the volume's directory. */
   volumePath(pool: PoolSpec, volume: VolumeRef): string;
   hasVolume(pool: PoolSpec, volume: VolumeRef): Promise<boolean>;
+  /** Before the volume's directory is used. @throws Fault that names a volume that is damaged or locked */
+  reachVolume?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /**
+   * Call before the first step of a change, rows included.
+   * @throws Fault `conflict` that names the objects of others that the change would destroy, and the commands that remove them
+   */
+  checkForeignObjects(pool: PoolSpec, target: VolumeRef | SnapshotRef, change: PlannedChange): Promise<void>;
   /** Every volume that lies in the pool, whoever knows of it, but for images: those are copies. */
   listVolumes(pool: PoolSpec): Promise<VolumeRef[]>;
   /** @param fill Undefined: empty, but for a container's `rootfs`. Of a custom volume it may set owner and mode of the directory, too. */

@@ -5,7 +5,7 @@ import { parseByteSize } from '@incus/api/units.js';
 import { anything, oneOf, optional } from '@incus/api/value-checks.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../host/block-device.js';
-import { run, runOk } from '../host/process.js';
+import { run, runOk } from './programs.js';
 import type { PoolSpec, VolumeSpec } from './driver.js';
 import { unmountPlace } from './mounted-places.js';
 import type { Copier } from './tree-copy.js';
@@ -21,7 +21,6 @@ export const FILE_SYSTEM_RULES: Rules = {
   'block.mount_options': anything,
 };
 
-const FORMAT_MS = 600_000;
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 
 export const fileSystemOf = (pool: PoolSpec, volume: VolumeSpec | undefined): FileSystem =>
@@ -43,12 +42,11 @@ export const formatOfDevice = async (pool: PoolSpec, device: string): Promise<Vo
 
 /** @param isEmpty The device reads as zeros. */
 export async function format(device: string, type: FileSystem, isEmpty: boolean): Promise<void> {
-  const options = { timeoutMs: FORMAT_MS };
-  if (type !== 'ext4') return void (await runOk([`mkfs.${type}`, '-q', '-f', device], options));
+  if (type !== 'ext4') return void (await runOk([`mkfs.${type}`, '-q', '-f', device]));
   const plain = ['mkfs.ext4', '-q', '-m', '0', '-E'] as const;
   // Zeros need not be written again. Older tools do not know that.
-  const isDone = isEmpty && (await run([...plain, 'nodiscard,assume_storage_prezeroed=1', device], options)).exitCode === 0;
-  if (!isDone) await runOk([...plain, 'nodiscard', device], options);
+  const isDone = isEmpty && (await run([...plain, 'nodiscard,assume_storage_prezeroed=1', device])).exitCode === 0;
+  if (!isDone) await runOk([...plain, 'nodiscard', device]);
 }
 
 /** Makes the root of a new file system an empty directory of mode 0700. */
@@ -79,9 +77,11 @@ export async function usedBytesAt(path: string): Promise<number> {
 }
 
 export async function typeOf(device: string): Promise<FileSystem> {
-  const found = (await runOk(['blkid', '--probe', '-s', 'TYPE', '-o', 'value', device])).trim();
+  const { stdout, stderr } = await run(['blkid', '--probe', '-s', 'TYPE', '-o', 'value', device]);
+  const found = stdout.trim();
   const type = FILE_SYSTEMS.find((name) => name === found);
-  if (type === undefined) throw new Fault('internal', `Device "${device}" holds no file system that is known: ${found}`);
+  if (type === undefined)
+    throw new Fault('internal', `Device "${device}" holds no known file system: ${found || stderr.trim() || 'no signature'}`);
   return type;
 }
 
@@ -124,8 +124,8 @@ export async function resizeFileSystem(device: string, path: string, bytes: numb
 /** Fills the device, which has grown. */
 async function growFileSystem(device: string, path: string): Promise<void> {
   const type = await typeOf(device);
-  if (type === 'ext4') await runOk(['resize2fs', device], { timeoutMs: FORMAT_MS });
-  else await runOk(type === 'xfs' ? ['xfs_growfs', path] : ['btrfs', 'filesystem', 'resize', 'max', path], { timeoutMs: FORMAT_MS });
+  if (type === 'ext4') await runOk(['resize2fs', device]);
+  else await runOk(type === 'xfs' ? ['xfs_growfs', path] : ['btrfs', 'filesystem', 'resize', 'max', path]);
 }
 
 /** Frees the end of the device, which is mounted again by the caller. @throws Fault where that cannot be done */
@@ -135,7 +135,7 @@ async function shrinkFileSystem(device: string, path: string, bytes: number): Pr
   if (type === 'btrfs') return resize(['btrfs', 'filesystem', 'resize', String(bytes), path], bytes);
   await unmountPlace(path);
   // 1 says that errors were corrected.
-  const checked = await run(['e2fsck', '-f', '-y', device], { timeoutMs: FORMAT_MS });
+  const checked = await run(['e2fsck', '-f', '-y', device]);
   if (/is in use|is mounted/.test(checked.stdout + checked.stderr))
     throw new Fault('invalid', 'The volume cannot be made smaller while it is in use. Stop the instances that use it');
   if (checked.exitCode > 1)
@@ -145,7 +145,7 @@ async function shrinkFileSystem(device: string, path: string, bytes: number): Pr
 
 /** @throws Fault `invalid` when the files need more */
 async function resize(argv: readonly [string, ...string[]], bytes: number): Promise<void> {
-  const { exitCode, stderr } = await run(argv, { timeoutMs: FORMAT_MS });
+  const { exitCode, stderr } = await run(argv);
   if (exitCode === 0) return;
   if (/smaller than minimum|not enough space|no space left|invalid argument/i.test(stderr)) throw tooSmall(bytes);
   throw new Fault('internal', `Failed to make the file system smaller: ${stderr.trim()}`);

@@ -7,6 +7,8 @@ import { unpackImage } from '../image/archive.js';
 import { corruptionOf } from '../image/corrupt-archive.js';
 import type { VolumeDisk } from './disk-file.js';
 import type { ImageFiles, ProgressReport, VolumeSpec } from './driver.js';
+import { isImageEntry } from './foreign-objects.js';
+import { reporting } from './programs.js';
 import { SharedLock } from './shared-lock.js';
 import type { Trees } from './trees.js';
 
@@ -54,15 +56,16 @@ export class ImageCache {
     private readonly onProblem: (what: string, error: unknown) => void,
   ) {}
 
-  /** Finds what earlier runs of the daemon unpacked. Anything else in the folder is a leftover. */
+  /** Finds what earlier runs of the daemon unpacked, and removes half-made images of stock servers. Other entries are not ours. */
   async load(): Promise<void> {
-    for (const name of await readdir(this.folder)) {
+    for (const name of (await readdir(this.folder)).filter(isImageEntry)) {
       const path = join(this.folder, name);
-      if (IMAGE_NAME.test(name)) {
-        // A crash may have come before.
-        await this.trees.seal(path);
-        this.entry(name).path = path;
-      } else await this.trees.discard(join(this.folder, name));
+      const isComplete = IMAGE_NAME.test(name);
+      if (isComplete) this.entry(name).path = path;
+      // A crash may have come before the seal.
+      await reporting(this.onProblem, `Failed to load the unpacked image "${path}"`, () =>
+        isComplete ? this.trees.seal(path) : this.trees.discard(path),
+      );
     }
   }
 
@@ -98,7 +101,8 @@ export class ImageCache {
   }
 
   private async discard(entry: CachedImage): Promise<void> {
-    await entry.unpacking?.catch(() => undefined);
+    // The caller that started the unpacking gets its failure.
+    await Promise.allSettled([entry.unpacking]);
     await entry.lock.exclusive(async () => {
       if (entry.path === undefined) return;
       await this.trees.discard(entry.path);

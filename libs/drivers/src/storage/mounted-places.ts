@@ -3,6 +3,7 @@ import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../host/mount.js';
 import type { PoolSpec } from './driver.js';
+import { type OnProblem, reporting } from './programs.js';
 import { removeTree } from './tree-removal.js';
 import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING } from './volume-layout.js';
 
@@ -49,11 +50,21 @@ export async function removePlace(path: string): Promise<void> {
   await rmdir(path);
 }
 
+export interface PlaceFailures {
+  /** A tree could not be mounted. */
+  readonly onDamage: (path: string, error: unknown) => Promise<void>;
+  readonly onProblem: OnProblem;
+}
+
 /**
- * Brings directories and mounts in line with the file systems that there are.
+ * Brings directories and mounts in line with the file systems that there are. Files and mounts of others stay.
  * @param trees By path. Undefined for snapshots, which are mounted when somebody asks for them.
  */
-export async function arrangePlaces(pool: PoolSpec, trees: ReadonlyMap<string, Mountable | undefined>): Promise<void> {
+export async function arrangePlaces(
+  pool: PoolSpec,
+  trees: ReadonlyMap<string, Mountable | undefined>,
+  { onDamage, onProblem }: PlaceFailures,
+): Promise<void> {
   const mounts = new Map((await readMounts()).map((entry) => [entry.mountPoint, entry]));
   for (const path of await placesIn(pool)) {
     const tree = trees.get(path);
@@ -61,30 +72,33 @@ export async function arrangePlaces(pool: PoolSpec, trees: ReadonlyMap<string, M
     const isRight = trees.has(path) && (mounted === undefined || tree?.isMountedAs(mounted) === true);
     if (isRight) continue;
     mounts.delete(path);
-    if (trees.has(path)) await unmountPlace(path);
-    else await removePlace(path);
+    if (trees.has(path) || path.startsWith(join(pool.path, STAGING)) || mounted?.source === COVER) await unmountPlace(path);
+    if (!trees.has(path)) await reporting(onProblem, `"${path}" belongs to no volume and was left in place`, () => rmdir(path));
   }
   for (const [path, tree] of trees) {
     makePlace(path);
-    if (tree !== undefined && !mounts.has(path)) await tree.mount();
+    if (tree !== undefined && !mounts.has(path)) await tree.mount().catch((error: unknown) => onDamage(path, error));
   }
   for (const folder of snapshotFolders) await removeEmptyIn(join(pool.path, folder));
 }
 
+/** The source of the empty file system that covers the directory of a damaged volume. */
+export const COVER = 'unusable-volume';
+
+const directoriesIn = async (folder: string): Promise<string[]> =>
+  (await readdir(folder, { withFileTypes: true })).filter((entry) => entry.isDirectory()).map(({ name }) => join(folder, name));
+
 const snapshotFolders = Object.keys(CONTENT_FOLDERS).filter((folder) => folder.endsWith('-snapshots'));
 
 async function removeEmptyIn(folder: string): Promise<void> {
-  for (const name of await readdir(folder)) {
-    const path = join(folder, name);
-    if ((await readdir(path)).length === 0) await rmdir(path);
-  }
+  for (const path of await directoriesIn(folder)) if ((await readdir(path)).length === 0) await rmdir(path);
 }
 
 /** Every directory in the pool that stands for a tree. */
 async function placesIn(pool: PoolSpec): Promise<string[]> {
   const places: string[] = [];
-  const within = async (folder: string): Promise<string[]> => (await readdir(folder)).map((name) => join(folder, name));
-  for (const folder of [...Object.values(FOLDERS), FORMER, STAGING]) places.push(...(await within(join(pool.path, folder))));
-  for (const folder of snapshotFolders) for (const volume of await within(join(pool.path, folder))) places.push(...(await within(volume)));
+  for (const folder of [...Object.values(FOLDERS), FORMER, STAGING]) places.push(...(await directoriesIn(join(pool.path, folder))));
+  for (const folder of snapshotFolders)
+    for (const volume of await directoriesIn(join(pool.path, folder))) places.push(...(await directoriesIn(volume)));
   return places;
 }

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { formatByteSize } from '@incus/api/units.js';
-import { run } from '../host/process.js';
+import { run } from './programs.js';
 import { copyDisk } from './disk-content.js';
 import { diskIn, fileDisk } from './disk-file.js';
 

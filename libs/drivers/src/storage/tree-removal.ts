@@ -3,19 +3,18 @@ import { lstatSync, renameSync } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { mountPointsBelow, unmountBelow } from '../host/mount.js';
 import { run } from '../host/process.js';
 import { removeSmallFolder } from '../host/small-folder.js';
+import { requireNoMounts } from './foreign-objects.js';
 
 const REMOVE_TIME_MS_MAX = 6 * 3600 * 1000;
 
 /**
  * Removes a tree whatever is in it. Files made immutable from inside a container are made removable first.
- * @throws Fault `internal`
+ * @throws Fault `internal`; `conflict` when a file system is mounted in it
  */
 export async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
-  // Nothing of ours is mounted in a volume; should something be, removing must not reach into it.
-  if ((await mountPointsBelow(path)).length > 0) await unmountBelow(path);
+  await requireNoMounts(path);
   const options = { timeoutMs: REMOVE_TIME_MS_MAX, ...(signal === undefined ? {} : { signal }) };
   const remove = ['rm', '--recursive', '--force', '--one-file-system', '--', path] as const;
   const first = await run([...remove], options);

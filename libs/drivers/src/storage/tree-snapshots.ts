@@ -1,9 +1,12 @@
 import { chmod, lstat, mkdir, readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault, notFound } from '@incus/base/fault.js';
+import { ifPresent } from '../host/if-present.js';
 import type { ContentCheck } from './content-check.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from './driver.js';
 import { isOutOfSpace } from './file-systems.js';
+import { checkChange, mountsIn, refuseForeign } from './foreign-objects.js';
+import { type OnProblem, reporting } from './programs.js';
 import type { Trees } from './trees.js';
 import type { VolumeFileServers } from './volume-file-servers.js';
 import {
@@ -26,6 +29,9 @@ const CLOSED = 0o100;
  * one step when it is complete, by a rename from the staging folder or by how it is made, and loses it in one.
  */
 export class TreeSnapshots {
+  /** Former contents that {@link putBack} could not move. Each is the only copy of its volume. */
+  private readonly stranded = new Set<string>();
+
   constructor(
     private readonly treesOf: (pool: PoolSpec) => Promise<Trees>,
     private readonly files: VolumeFileServers,
@@ -33,7 +39,7 @@ export class TreeSnapshots {
   ) {}
 
   async list(pool: PoolSpec, volume: VolumeRef): Promise<string[]> {
-    return (await readdir(snapshotsPath(pool, volume)).catch(emptyIfMissing)).sort();
+    return ((await ifPresent(readdir(snapshotsPath(pool, volume)))) ?? []).sort();
   }
 
   /** Removes the folder of a volume's snapshots. @throws Fault `conflict` while there are any */
@@ -72,8 +78,10 @@ export class TreeSnapshots {
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     const target = snapshotPath(pool, { ...from, snapshot: newName });
     if (await exists(target)) throw alreadyThere('Snapshot', pool, target);
+    const trees = await this.treesOf(pool);
+    refuseForeign(`rename snapshot "${from.diskName}/${from.snapshot}"`, await mountsIn([snapshotPath(pool, from)], trees));
     await this.files.end(snapshotPath(pool, from));
-    await (await this.treesOf(pool)).move(snapshotPath(pool, from), target);
+    await trees.move(snapshotPath(pool, from), target);
   }
 
   /** Snapshots go with their volume, also when some of them did already. */
@@ -81,7 +89,7 @@ export class TreeSnapshots {
     const trees = await this.treesOf(pool);
     const [source, target] = [snapshotsPath(pool, from), snapshotsPath(pool, to)];
     if (!(await exists(target))) return moveIfNeeded(trees, source, target);
-    for (const name of await readdir(source).catch(emptyIfMissing)) await trees.move(join(source, name), join(target, name));
+    for (const name of (await ifPresent(readdir(source))) ?? []) await trees.move(join(source, name), join(target, name));
     await removeIfEmpty(source);
   }
 
@@ -94,14 +102,21 @@ export class TreeSnapshots {
 
   async restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void> {
     if (!(await isDirectory(snapshotPath(pool, snapshot)))) throw notFound('Snapshot not found');
-    await this.replace(pool, snapshot, { pool, from: snapshot }, signal);
+    await this.replace(pool, snapshot, { pool, from: snapshot }, signal, 'restore');
   }
 
-  async replace(pool: PoolSpec, target: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
+  async replace(
+    pool: PoolSpec,
+    target: VolumeRef,
+    source: CopySource,
+    signal: AbortSignal,
+    action: 'replace' | 'restore' = 'replace',
+  ): Promise<void> {
     await this.requireFinished(pool, target);
+    await checkChange(await this.treesOf(pool), pool, target, { action });
     const take = async (staged: string): Promise<void> => {
       await this.check.admit(pool, target, staged, 'pool');
-      await this.swap(pool, target, staged);
+      await this.exchange(pool, target, staged);
     };
     if (source.pool.path === pool.path) await this.staged(pool, source, signal, take);
     else await this.stagedLike(pool, target, source, signal, take);
@@ -110,9 +125,16 @@ export class TreeSnapshots {
   /** A finished tree takes the place of the volume's, which waits for {@link finishRestore} or {@link undoRestore}. */
   async swap(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
     await this.requireFinished(pool, volume);
+    // A refusal for every snapshot that sanoid takes during a long transfer would never let one finish.
+    await checkChange(await this.treesOf(pool), pool, volume, { action: 'replace', setsAside: true });
+    await this.exchange(pool, volume, staged);
+  }
+
+  private async exchange(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
     const [former, path] = [this.formerPath(pool, volume), volumePath(pool, volume)];
-    await this.files.end(path);
     const trees = await this.treesOf(pool);
+    await trees.carrySettings?.(path, staged);
+    await this.files.end(path);
     await trees.move(path, former);
     try {
       await trees.move(staged, path);
@@ -124,7 +146,9 @@ export class TreeSnapshots {
 
   async finishRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const trees = await this.treesOf(pool);
-    await trees.discard(this.formerPath(pool, volume));
+    const former = this.formerPath(pool, volume);
+    if (this.stranded.has(former)) throw new Fault('internal', `Volume "${volume.diskName}" was not put back after an interrupted restore`);
+    await trees.discard(former);
   }
 
   async undoRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
@@ -134,14 +158,19 @@ export class TreeSnapshots {
     const path = volumePath(pool, volume);
     await trees.discard(path);
     await trees.move(former, path);
+    this.stranded.delete(former);
   }
 
   /** A crash between the two renames of a restore leaves a volume under its other name only. Called when a pool is opened. */
-  async putBack(pool: PoolSpec, trees: Pick<Trees, 'move'>): Promise<void> {
+  async putBack(pool: PoolSpec, trees: Pick<Trees, 'move'>, onProblem: OnProblem): Promise<void> {
     for (const name of await readdir(join(ownFolder(pool, FORMER)))) {
       const dot = name.indexOf('.');
       const volume = join(pool.path, name.slice(0, dot), name.slice(dot + 1));
-      if (!(await exists(volume))) await trees.move(join(ownFolder(pool, FORMER), name), volume);
+      if (dot === -1 || (await exists(volume))) continue;
+      const former = join(ownFolder(pool, FORMER), name);
+      await reporting(onProblem, `Failed to put back "${volume}"`, () => trees.move(former, volume));
+      if (await exists(former)) this.stranded.add(former);
+      else this.stranded.delete(former);
     }
   }
 
@@ -206,16 +235,7 @@ async function filled(trees: Trees, directory: string, fill: Fill, volume: Volum
   await fill(directory, trees.disk(directory));
 }
 
-const exists = (path: string): Promise<boolean> =>
-  lstat(path).then(
-    () => true,
-    () => false,
-  );
-
-function emptyIfMissing(error: NodeJS.ErrnoException): string[] {
-  if (error.code === 'ENOENT') return [];
-  throw error;
-}
+const exists = (path: string): Promise<boolean> => ifPresent(lstat(path)).then((found) => found !== undefined);
 
 async function removeIfEmpty(folder: string): Promise<void> {
   try {

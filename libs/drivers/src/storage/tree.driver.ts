@@ -9,6 +9,7 @@ import type {
   CopySource,
   Fill,
   ImageFiles,
+  PlannedChange,
   PoolResources,
   PoolSpec,
   ProgressReport,
@@ -20,11 +21,13 @@ import type {
   VolumeType,
 } from './driver.js';
 import { fitting } from './file-systems.js';
+import { checkChange, checkPoolRemoval, requireNoVolumes } from './foreign-objects.js';
+import type { OnProblem } from './programs.js';
 import { ImageCache, type ImageVariant, unpackInto } from './image-cache.js';
 import { TreeTransfer } from './transport/tree-transfer.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferableVolumes, type TransferType } from './transport/volume-transfer.js';
 import { moveIfNeeded, TreeSnapshots } from './tree-snapshots.js';
-import type { Trees } from './trees.js';
+import type { ForeignObject, Trees } from './trees.js';
 import { presets, type Rules, validatePoolConfig, validateVolumeConfig } from './volume-config.js';
 import { fitContent, fitImageClone, makeEmptyContent } from './volume-content.js';
 import { checkLayout } from './layout-check.js';
@@ -54,7 +57,7 @@ export interface TreeDriverOptions {
   /** As for the `dir` driver. */
   readonly sidecar: string;
   /** Something in the background failed; nobody waits for it, so it only goes to the log. */
-  readonly onProblem: (what: string, error: unknown) => void;
+  readonly onProblem: OnProblem;
 }
 
 /** How much each tree of a pool may hold, and holds. */
@@ -91,8 +94,11 @@ export interface TreeBackEnd {
   create(pool: PoolSpec, undo: Undo): Promise<Readonly<Record<string, string>>>;
   /** Of a pool that is mounted. */
   update(pool: PoolSpec, before: Readonly<Record<string, string>>): Promise<void>;
-  /** Makes everything in the pool's directory usable. What was being made or removed when the daemon died is gone. Safe to repeat. */
-  mount(pool: PoolSpec): Promise<MountedTrees>;
+  /**
+   * Makes everything in the pool's directory usable. What was being made or removed when the daemon died is gone. Safe to repeat.
+   * @param onProblem For failures of single trees, which do not stop the pool.
+   */
+  mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees>;
   /** Safe to repeat. */
   unmount(pool: PoolSpec): Promise<void>;
   /** Removes what stock servers do not understand: labels, and copies in the place of snapshots. The pool is not in use, but may be mounted. */
@@ -104,6 +110,10 @@ export interface TreeBackEnd {
    * @throws what is wrong with a pool that is there and cannot be mounted, or with a loop file that holds anything else
    */
   isMade(pool: PoolSpec): Promise<boolean>;
+  /** The objects of others that {@link remove} would destroy. Default: those of the pool's trees. */
+  foreignObjects?(pool: PoolSpec): Promise<ForeignObject[]>;
+  /** Whether {@link remove} leaves the file system that the pool's directory shows. Default: no. */
+  outlivesPool?(pool: PoolSpec): boolean;
   /** Removes the pool, which is empty and may be mounted, and its directory. Safe to repeat. */
   remove(pool: PoolSpec): Promise<void>;
   resources(pool: PoolSpec): Promise<PoolResources>;
@@ -239,6 +249,14 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     return isDirectory(volumePath(pool, volume));
   }
 
+  async reachVolume(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await (await this.open(pool)).trees.requireUsable?.(volumePath(pool, volume));
+  }
+
+  async checkForeignObjects(pool: PoolSpec, target: VolumeRef | SnapshotRef, change: PlannedChange): Promise<void> {
+    await checkChange((await this.open(pool)).trees, pool, target, change);
+  }
+
   async listVolumes(pool: PoolSpec): Promise<VolumeRef[]> {
     await this.open(pool);
     return listVolumes(pool);
@@ -305,17 +323,20 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   }
 
   async prepareVolume(pool: PoolSpec, volume: VolumeRef, ownerUid: number): Promise<void> {
+    await this.reachVolume(pool, volume);
     await checkLayout(volumePath(pool, volume), volume);
     giveToInstance(volumePath(pool, volume), ownerUid);
   }
 
-  admitVolume(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    return this.check.admit(pool, volume, volumePath(pool, volume), 'pool');
+  async admitVolume(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.reachVolume(pool, volume);
+    await this.check.admit(pool, volume, volumePath(pool, volume), 'pool');
   }
 
   async setSize(pool: PoolSpec, volume: VolumeSpec): Promise<void> {
     const { trees, limits } = await this.open(pool);
     const path = volumePath(pool, volume);
+    await trees.requireUsable?.(path);
     await limits.limit(path, await fitContent(path, volume, trees.disk(path)), volume);
   }
 
@@ -328,6 +349,7 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     invariant(from.type === to.type, 'a volume keeps its type');
     const target = freeVolumePath(pool, to);
     const { trees } = await this.open(pool);
+    await checkChange(trees, pool, from, { action: 'rename' });
     for (const served of [volumePath(pool, from), snapshotsPath(pool, from)]) await this.files.end(served);
     await Undo.run(async (undo) => {
       await trees.move(volumePath(pool, from), target);
@@ -413,7 +435,7 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   }
 
   async openFiles(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<Duplex> {
-    if ('snapshot' in from) await this.reachSnapshot(pool, from);
+    await ('snapshot' in from ? this.reachSnapshot(pool, from) : this.reachVolume(pool, from));
     return this.files.open(pool, from);
   }
 
@@ -422,6 +444,7 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   }
 
   async sendOver(pool: PoolSpec, from: VolumeRef | SnapshotRef, order: SendOrder): Promise<void> {
+    if (!('snapshot' in from)) await this.reachVolume(pool, from);
     await this.transfer.send(pool, from, order);
   }
 
@@ -494,9 +517,9 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
   private async openPool(pool: PoolSpec): Promise<OpenPool> {
     makeFolder(pool.path, 0o711);
     const config = { ...pool.config };
-    const { trees, limits } = await this.backEnd.mount({ ...pool, config });
+    const { trees, limits } = await this.backEnd.mount({ ...pool, config }, this.options.onProblem);
     const images = new ImageCache(join(pool.path, FOLDERS.image), join(pool.path, STAGING), trees, this.options.onProblem);
-    await this.snapshots.putBack(pool, trees);
+    await this.snapshots.putBack(pool, trees, this.options.onProblem);
     await images.load();
     return { trees, limits, images, config };
   }
@@ -505,17 +528,19 @@ export class TreeDriver implements StorageDriver, TransferableVolumes {
     const opening = this.pools.get(path);
     if (opening === undefined) return;
     this.pools.delete(path);
+    // The caller that opened the pool gets its failure.
     const open = await opening.catch(() => undefined);
     await open?.images.stop();
   }
 
-  /** Removes everything that is ours from the mounted pool. @throws Fault `conflict` when there are volumes */
+  /** Removes everything that is ours from the mounted pool. @throws Fault `conflict` when there are volumes or foreign objects */
   private async empty(pool: PoolSpec): Promise<void> {
     makeFolders(pool);
-    for (const folder of Object.keys(CONTENT_FOLDERS)) {
-      if ((await readdir(join(pool.path, folder))).length > 0) throw conflict('The storage pool is currently in use', { folder });
-    }
-    const { trees } = await this.open(pool);
+    await requireNoVolumes(pool);
+    const { trees, images } = await this.open(pool);
+    await images.settled();
+    const [outlivesPool, inBackEnd] = [this.backEnd.outlivesPool?.(pool) === true, await this.backEnd.foreignObjects?.(pool)];
+    await checkPoolRemoval(trees, pool, { outlivesPool, inBackEnd });
     await this.close(pool.path);
     try {
       for (const folder of Object.keys(OWN_FOLDERS))

@@ -4,6 +4,23 @@ import type { CopySource, VolumeSpec } from './driver.js';
 /** Trees of a pool whose disks are kept apart from them. */
 export type FileTrees = Omit<Trees, 'disk'>;
 
+/** An object in a pool that the operator or another program created. See `foreign-objects.ts`. */
+export interface ForeignObject {
+  /** Its kind and its name, for a message. */
+  readonly name: string;
+  /** The command that removes it. Several objects may share one. */
+  readonly removal: string;
+  /** The command after which the pool sets such objects aside. */
+  readonly keeping?: string;
+}
+
+export interface ForeignSearch {
+  /** The path of the snapshot that takes the place of the tree. */
+  readonly restored?: string | undefined;
+  /** See `PlannedChange.setsAside`. */
+  readonly setsAside?: boolean;
+}
+
 /** How a pool keeps the trees that its volumes, snapshots and images are: directories, or subvolumes of a file system. */
 export interface Trees {
   /** Makes an empty tree, mode 0700. @param volume What it will be, where that is known. */
@@ -41,6 +58,19 @@ export interface Trees {
   move(from: string, to: string, volume?: VolumeSpec): Promise<void>;
   /** Where a tree can be read only after some work, such as a mount: does it. What was reached stays so until it is moved or discarded. */
   reach(path: string): Promise<void>;
-  /** The path no longer exists when this resolves. Nothing happens when it does not exist. */
+  /** @throws Fault that names the tree, when it could not be mounted with its pool and still cannot */
+  requireUsable?(path: string): Promise<void>;
+  /** Whether each tree is a file system that is mounted on its directory. */
+  readonly areMounts?: boolean;
+  /** The objects of the back end that belong to others and depend on these trees. */
+  foreignObjects?(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]>;
+  /** Describes a snapshot that the database does not know. Empty when it is gone already. Default: a plain directory. */
+  asForeign?(path: string): Promise<ForeignObject[]>;
+  /** Gives a tree the settings that the operator made on the tree that it is about to replace. */
+  carrySettings?(former: string, path: string): Promise<void>;
+  /**
+   * The path no longer exists when this resolves. Nothing happens when it does not exist.
+   * @throws Fault `conflict`, before any change, when the tree has foreign objects that cannot be set aside
+   */
   discard(path: string): Promise<void>;
 }

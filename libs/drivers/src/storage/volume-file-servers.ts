@@ -17,10 +17,8 @@ export class VolumeFileServers {
     const path = sourcePath({ pool, from });
     const server = await startFileServer(this.sidecar, { path, restriction: 'snapshot' in from ? 'read-only' : 'no-set-id' });
     this.servers.set(server, path);
-    void server.ended.then(
-      () => this.servers.delete(server),
-      () => undefined,
-    );
+    // A failure reaches the client through the stream.
+    void Promise.allSettled([server.ended]).then(() => this.servers.delete(server));
     return server.stream;
   }
 

@@ -43,6 +43,8 @@ export const STAGING = '.staging';
 export const TRASH = '.trash';
 /** Former contents of volumes that are being restored, named FOLDER.VOLUME. */
 export const FORMER = '.former';
+/** What is done to a volume in two steps, while it is done: a file for each. */
+export const STEPS = '.steps';
 /** Images are copies and go with the pool; so do trees being made, being removed and being replaced. */
 export const OWN_FOLDERS: Readonly<Record<string, number>> = { images: 0o700, [STAGING]: 0o700, [TRASH]: 0o700, [FORMER]: 0o700 };
 

@@ -38,6 +38,7 @@ import { watchPeer } from './peer-watch.js';
 import { type Changes, planRelocation, type Relocation } from './relocation-plan.js';
 import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
 import { afterRestart } from '../failed-restart.js';
+import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
 
 export interface MoveOptions extends Changes {
   /** What becomes of an instance that runs: it is refused; stopped, moved and started again; or runs on. Default: refused. */
@@ -87,6 +88,7 @@ export class InstanceMoves implements InstanceMover {
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Log private readonly log: Log,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @throws Fault before anything is done. */
@@ -119,6 +121,9 @@ export class InstanceMoves implements InstanceMover {
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.current(given.id);
       this.check(instance, target, options);
+      // A volume that members share stays in place.
+      if (target.id === this.thisMember.id || !this.specs.isShared(instance))
+        await this.foreign.check(this.specs.volumeOf(instance), { action: 'move' });
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) await this.end(instance);
       try {

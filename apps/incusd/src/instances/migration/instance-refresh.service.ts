@@ -73,7 +73,7 @@ export class InstanceRefresh {
     // Migrations tell the times of instances' snapshots in seconds.
     const { missing, extra } = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
-    for (const snapshot of extra) await this.shared.removeInTurn(caller, this.kind, instance, snapshot);
+    await this.shared.prepareRefresh(caller, this.kind, instance, extra);
     return missing.map(({ name }) => name);
   }
 

@@ -95,6 +95,7 @@ export class ImagePublishService {
       throw new Fault('invalid', 'Cannot export a running instance as an image');
     const { project, name, type } = instance;
     const volume = { pool: rootPool(instance.expandedDevices), project, name, key: instanceKey(project, name), type };
+    if (snapshot === undefined) await this.volumes.reach(volume);
     const volumePath = snapshot === undefined ? this.volumes.path(volume) : await this.snapshots.path(volume, snapshot);
     // Volumes of earlier versions and of a takeover were not checked when they arrived.
     await checkLayout(volumePath, { type });

@@ -32,6 +32,7 @@ import { SpecBuilder } from '../spec-builder.js';
 import { SnapshotRecovery } from '../snapshots/snapshot-recovery.js';
 import { ConfigChecks } from '../config-checks.js';
 import { admit, layered } from '../instance-admission.js';
+import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
 
 /**
  * `POST /1.0/instances/{name}/rebuild`: the files of an image, or none, instead of the instance's. They are made beside the
@@ -51,6 +52,7 @@ export class InstanceRebuildService {
     @ImageSource private readonly images: ImageSource,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @throws Fault before any operation is made */
@@ -106,6 +108,7 @@ export class InstanceRebuildService {
     const own = { ...instance, config: rebuiltConfig(instance, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig))) };
     const after = { ...instance, ...layered(own, expand(own, instance.profileContents)) };
     this.store.readNow((view) => admit(view, this.checks, after, { before: instance, trusted: after.config }));
+    await this.foreign.check(volume, { action: 'replace' });
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
     const config = this.store.readNow((view) => findStorageVolume(view, volume))?.config;
     // No instance has a dot in its name.

@@ -36,6 +36,7 @@ import { ConfigChecks } from '../config-checks.js';
 import { withTrustedVolatile } from '../guarded-volatile.js';
 import { admit } from '../instance-admission.js';
 import { afterRestart } from '../failed-restart.js';
+import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
 
 /**
  * Makes an instance what it was when a snapshot was taken: files, configuration, devices. The former files are kept
@@ -53,6 +54,7 @@ export class SnapshotRestoreService {
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /**
@@ -89,6 +91,7 @@ export class SnapshotRestoreService {
         trusted: restored.config,
       };
       this.store.readNow((view) => admit(view, this.checks, restored, origin));
+      await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
       const wasRunning = this.runtime.isRunning(instanceId);
       if (wasRunning) await this.power.interrupt(instance, { force: true, timeoutMs: 0 });
       await this.whileStopped(caller, { wasRunning, stateful }, instanceId, signal, () =>

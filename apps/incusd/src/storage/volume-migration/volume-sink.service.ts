@@ -159,7 +159,7 @@ export class VolumeSinkService {
       ? { missing: [], extra: [] }
       : compareSnapshots(offered, has, { excludeOlder: post.source.refresh_exclude_older, resolutionMs: 1 });
     this.store.readNow((view) => requireSnapshotsAllowed(view, target.project, compared.missing.length));
-    for (const snapshot of compared.extra) await this.snapshots.removeInTurn(caller, this.kind, volume, snapshot);
+    await this.snapshots.prepareRefresh(caller, this.kind, volume, compared.extra);
     const snapshots = compared.missing;
     const withSnapshots = offered.length > 0 && !post.source.volume_only;
     const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: true, withSnapshots });

@@ -24,6 +24,7 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
   const { ref, layout, description } = volume;
   const { snapshots } = volume.index;
   const { compression, target, onProgress, signal } = order;
+  await driver.reachVolume?.(spec, ref);
   const canStream = snapshots.length === 0 || ((await driver.canStreamSnapshots?.(spec, ref)) ?? true);
   const optimized = order.optimized && canStream && isStreaming(driver);
   const index = backupIndexYaml({ ...volume.index, backend: driver.name, pool: spec.name, optimized });

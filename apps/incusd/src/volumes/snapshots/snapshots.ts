@@ -9,6 +9,7 @@ import { IntentLog } from '../intent-log.js';
 import { ReservedNames } from '../reserved-names.js';
 import type { SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from './snapshot-kind.js';
 import { nextSnapshotName } from './snapshot-name.js';
+import { ForeignObjects } from '../foreign-objects.port.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {
@@ -36,6 +37,7 @@ export class Snapshots {
     @StoreOf private readonly store: Store,
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @param shown What the operation shows besides its description, by the snapshot's name. */
@@ -118,19 +120,32 @@ export class Snapshots {
   }
 
   /** As {@link takeInTurn}. */
-  async removeInTurn<O extends SnapshotOwner>(
+  private async removeInTurn<O extends SnapshotOwner>(
     caller: Caller | undefined,
     kind: SnapshotKind<O>,
     owner: O,
     snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
   ): Promise<void> {
     const current = this.current(kind, owner, snapshot);
+    await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: current.name });
     await this.intents.run(
       kind.volume(owner),
       { snapshot: current.name },
       () => this.store.transaction((tx) => kind.deleteRow(tx, caller, owner, current)),
       () => kind.deleteCopy(owner, current.name),
     );
+  }
+
+  /** Deletes the snapshots that the source of a refresh lacks, unless the refresh will be refused. Call in the owner's turn. */
+  async prepareRefresh<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    extra: readonly Pick<StoredSnapshot, 'id' | 'name'>[],
+  ): Promise<void> {
+    await this.foreign.check(kind.volume(owner), { action: 'replace' });
+    for (const { name } of extra) await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: name });
+    for (const snapshot of extra) await this.removeInTurn(caller, kind, owner, snapshot);
   }
 
   private take<O extends SnapshotOwner>(

@@ -5,8 +5,9 @@ import { parseByteSize } from '@incus/api/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { isTrue } from '@incus/api/go-text.js';
+import { ifPresent } from '../../host/if-present.js';
 import { mountPointsBelow, unmountBelow } from '../../host/mount.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { PoolSpec } from '../driver.js';
 import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
 import { createSubvolume, hasNested, isSubvolume, removeSubvolume } from './subvolumes.js';
@@ -136,7 +137,7 @@ export async function isMounted(pool: PoolSpec): Promise<boolean> {
 export async function holdsFileSystem(pool: PoolSpec): Promise<boolean> {
   if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
   // A number that is not zero is its word for not having found any.
-  const path = isOnLoopFile(pool) ? loopFile(pool) : await sourcePath(pool).catch(() => undefined);
+  const path = isOnLoopFile(pool) ? loopFile(pool) : await sourcePath(pool).catch(ifNoDisk);
   return path !== undefined && (await run(['blkid', '--probe', path])).exitCode === 0;
 }
 
@@ -190,12 +191,13 @@ export async function unmountBacking(pool: PoolSpec): Promise<void> {
 /** What is left of an unmounted pool: its directory, and the file it was in. */
 export async function removeBacking(pool: PoolSpec): Promise<void> {
   if (isSubvolume(pool.path) && (await isBtrfs(pool.path))) await removeSubvolume(pool.path, dirname(pool.path));
-  else await rmdir(pool.path).catch(unlessMissing);
+  else await ifPresent(rmdir(pool.path));
   if (isOnLoopFile(pool)) await rm(loopFile(pool), { force: true });
 }
 
-function unlessMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
+function ifNoDisk(error: unknown): undefined {
+  if (error instanceof Fault && error.kind === 'unavailable') return undefined;
+  throw error;
 }
 
 /** Makes the file and the file system in it larger. @throws Fault `invalid` for a pool that is not in a file of ours */

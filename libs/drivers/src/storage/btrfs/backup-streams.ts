@@ -2,7 +2,7 @@ import { chmod, mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'n
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { ContentCheck } from '../content-check.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../driver.js';
 import { writingOnlyIn } from '../transport/enclosure.js';
@@ -23,8 +23,6 @@ import {
 } from './subvolumes.js';
 
 const HEADER = 'optimized_header.yaml';
-/** Sending or receiving a volume of some terabytes takes hours; what hangs must still end some day. */
-const STREAM_TIME_MS_MAX = 24 * 3600 * 1000;
 
 /** Writes a volume with its snapshots as send streams, each but the first as the difference to the one before. */
 export async function sendStreams(pool: PoolSpec, volume: VolumeRef, request: SendRequest): Promise<readonly StreamFile[]> {
@@ -46,7 +44,6 @@ export async function sendStreams(pool: PoolSpec, volume: VolumeRef, request: Se
         const before = parent === undefined ? undefined : join(parent, subvolume.path);
         const difference = before !== undefined && isSubvolume(before) ? ['-p', before] : [];
         await runOk(['btrfs', 'send', '--quiet', ...difference, '-f', path, join(copy, subvolume.path)], {
-          timeoutMs: STREAM_TIME_MS_MAX,
           signal,
         });
         files.push({ name, path });
@@ -208,7 +205,6 @@ async function receiveAll(
 async function receiveOne(sidecar: string, file: string, received: string, name: string, signal: AbortSignal): Promise<string> {
   const before = new Set(await readdir(received));
   const result = await run(receiveCommand(sidecar, received, '-f', file), {
-    timeoutMs: STREAM_TIME_MS_MAX,
     signal,
   });
   if (result.exitCode !== 0) {

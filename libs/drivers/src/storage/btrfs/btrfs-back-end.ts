@@ -1,11 +1,13 @@
 import { chmodSync } from 'node:fs';
 import { readdir, rmdir, statfs } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, normalize } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
 import { anything, isSize, optional } from '@incus/api/value-checks.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
-import { hasLoopFile, requireBlankLoopFile } from '../loop-file.js';
+import { hasLoopFile, isOnLoopFile, requireBlankLoopFile, sourceOf } from '../loop-file.js';
+import { requireNoMounts } from '../foreign-objects.js';
+import { type OnProblem, reporting } from '../programs.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import type { Rules } from '../volume-config.js';
@@ -54,13 +56,13 @@ export class BtrfsBackEnd implements TreeBackEnd {
     if ((pool.config['btrfs.mount_options'] ?? '') !== (before['btrfs.mount_options'] ?? '')) await remount(pool);
   }
 
-  async mount(pool: PoolSpec): Promise<MountedTrees> {
+  async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     await mountBacking(pool);
     chmodSync(pool.path, 0o711);
     makeFolders(pool);
     const limits = await Quotas.of(pool.path);
     // What is here was being made or removed when the daemon died.
-    for (const folder of [STAGING, TRASH]) await clear(pool, folder);
+    for (const folder of [STAGING, TRASH]) await clear(pool, folder, onProblem);
     await limits.clearStale();
     return { trees: new BtrfsTrees(pool, this.copier), limits };
   }
@@ -80,6 +82,10 @@ export class BtrfsBackEnd implements TreeBackEnd {
       await requireBlankLoopFile(pool);
     }
     return isMounted(pool);
+  }
+
+  outlivesPool(pool: PoolSpec): boolean {
+    return !isOnLoopFile(pool) && normalize(`${sourceOf(pool)}/`) !== `${pool.path}/`;
   }
 
   async remove(pool: PoolSpec): Promise<void> {
@@ -103,7 +109,12 @@ export class BtrfsBackEnd implements TreeBackEnd {
   }
 }
 
-async function clear(pool: PoolSpec, folder: string): Promise<void> {
-  const path = join(pool.path, folder);
-  for (const name of await readdir(path)) await removeSubvolume(join(path, name), join(pool.path, TRASH));
+async function clear(pool: PoolSpec, folder: string, onProblem: OnProblem): Promise<void> {
+  for (const name of await readdir(join(pool.path, folder))) {
+    const path = join(pool.path, folder, name);
+    await reporting(onProblem, `Failed to remove "${path}"`, async () => {
+      await requireNoMounts(path);
+      await removeSubvolume(path, join(pool.path, TRASH));
+    });
+  }
 }

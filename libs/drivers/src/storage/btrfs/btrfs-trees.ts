@@ -1,11 +1,13 @@
 import { chmodSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import type { CopySource, PoolSpec } from '../driver.js';
 import { fileDisk } from '../disk-file.js';
 import { type Copier, copyVolume } from '../tree-copy.js';
-import type { Trees } from '../trees.js';
+import { foreignEntry, refuseForeign, requireNoMounts } from '../foreign-objects.js';
+import type { ForeignObject, Trees } from '../trees.js';
 import { sourcePath, stagingPath, TRASH } from '../volume-layout.js';
+import { foreignSubvolume, foreignSubvolumes } from './foreign-subvolumes.js';
 import {
   copySubvolume,
   createSubvolume,
@@ -82,8 +84,20 @@ export class BtrfsTrees implements Trees {
     if (isSealed) await this.seal(path);
   }
 
-  discard(path: string): Promise<void> {
-    return removeSubvolume(path, join(this.pool.path, TRASH));
+  async foreignObjects(paths: readonly string[]): Promise<ForeignObject[]> {
+    const found: ForeignObject[] = [];
+    for (const path of paths) found.push(...(await foreignSubvolumes(path)));
+    return found;
+  }
+
+  asForeign(path: string): Promise<ForeignObject[]> {
+    return Promise.resolve([isSubvolume(path) ? foreignSubvolume(path) : foreignEntry(path)]);
+  }
+
+  async discard(path: string): Promise<void> {
+    await requireNoMounts(path);
+    const check = async (): Promise<void> => refuseForeign(`remove "${relative(this.pool.path, path)}"`, await foreignSubvolumes(path));
+    await removeSubvolume(path, join(this.pool.path, TRASH), check);
   }
 
   private holds(source: CopySource): boolean {

@@ -1,4 +1,4 @@
-import { run } from '../../host/process.js';
+import { runIfInstalled } from '../programs.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../driver.js';
 import { limitTo, type MountedTrees, TreeDriver, type TreeDriverOptions } from '../tree.driver.js';
 import { TreeCopier } from '../tree-copy.js';
@@ -21,7 +21,7 @@ export class BtrfsDriver extends TreeDriver implements StreamingVolumes {
 
   /** Undefined on a machine without the tools. */
   static async probe(options: TreeDriverOptions): Promise<BtrfsDriver | undefined> {
-    const answer = await run(['btrfs', 'version']).catch(() => undefined);
+    const answer = await runIfInstalled(['btrfs', 'version'], options.onProblem);
     const version = /^btrfs-progs v(\S+)/m.exec(answer?.stdout ?? '')?.[1];
     return version === undefined ? undefined : new BtrfsDriver(version, options);
   }

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { TreeLimits } from '../tree.driver.js';
 import { rootId } from './subvolumes.js';
 

@@ -3,22 +3,21 @@ import { lstatSync } from 'node:fs';
 import { lstat, readdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { mountPointsBelow } from '../../host/mount.js';
-import { run, runOk } from '../../host/process.js';
+import { ifPresent } from '../../host/if-present.js';
+import { requireNoMounts } from '../foreign-objects.js';
+import { run, runOk } from '../programs.js';
 import { removeTree } from '../tree-removal.js';
 
 /** Number of the inode that the root directory of every subvolume has (BTRFS_FIRST_FREE_OBJECTID). */
 const ROOT_INODE = 256;
-/** A pool with a hundred thousand subvolumes is listed in some 20 MB. */
-const LIST_BYTES_MAX = 64 * 1024 * 1024;
-/** Removing what no list names may walk over a whole tree. */
-const REMOVE_TIME_MS_MAX = 6 * 3600 * 1000;
 
 /** A subvolume inside of another one. */
 export interface Nested {
   /** Relative to the outer one. */
   readonly path: string;
   readonly uuid: string;
+  /** Set for a snapshot of the outer one. */
+  readonly isSnapshotOfOuter?: true;
 }
 
 export function isSubvolume(path: string): boolean {
@@ -56,7 +55,7 @@ export async function hasNested(path: string): Promise<boolean> {
 export async function nestedSubvolumes(path: string): Promise<Nested[]> {
   if (!(await hasNested(path))) return [];
   // Listed from the subvolume itself, paths of what lies below it are relative to it.
-  const [id, listed] = await Promise.all([rootId(path), list(path, '-p', '-u')]);
+  const [id, listed] = await Promise.all([rootId(path), list(path, '-p', '-q', '-u')]);
   // A name with a newline can forge a line whose path leads through a link to another volume.
   const nested: Nested[] = [];
   for (const one of descendants(listed, id)) if (await hasPlainParents(path, one.path)) nested.push(one);
@@ -67,26 +66,28 @@ export async function nestedSubvolumes(path: string): Promise<Nested[]> {
 async function hasPlainParents(root: string, path: string): Promise<boolean> {
   const parts = path.split('/');
   for (let length = 0; length < parts.length; length++) {
-    const directory = await lstat(join(root, ...parts.slice(0, length))).catch(() => undefined);
+    const directory = await ifPresent(lstat(join(root, ...parts.slice(0, length))));
     if (directory?.isDirectory() !== true) return false;
   }
   return true;
 }
 
-const list = (path: string, ...options: string[]): Promise<string> =>
-  runOk(['btrfs', 'subvolume', 'list', ...options, path], { outputBytesMax: LIST_BYTES_MAX });
+const list = (path: string, ...options: string[]): Promise<string> => runOk(['btrfs', 'subvolume', 'list', ...options, path]);
 
 /**
- * The subvolumes below one in a list made with `-p -u`. Containers choose the names, so a name may hold a newline and what
+ * The subvolumes below one in a list made with `-p -q -u`. Containers choose the names, so a name may hold a newline and what
  * looks like another line: a path that leads out of the subvolume is dropped here, and whoever uses the others looks first.
  */
 export function descendants(listed: string, id: string): Nested[] {
   const below = new Set([id]);
   const found: Nested[] = [];
   const lines = listed.split('\n').flatMap((line) => {
-    const match = /^ID (\d+) gen \d+ parent (\d+) top level \d+ uuid (\S+) path (.+)$/.exec(line);
-    return match === null ? [] : [{ id: match[1] ?? '', parent: match[2] ?? '', uuid: match[3] ?? '', path: match[4] ?? '' }];
+    const match = /^ID (\d+) gen \d+ parent (\d+) top level \d+ (?:parent_uuid (\S+) +)?uuid (\S+) path (.+)$/.exec(line);
+    return match === null
+      ? []
+      : [{ id: match[1] ?? '', parent: match[2] ?? '', source: match[3], uuid: match[4] ?? '', path: match[5] ?? '' }];
   });
+  const outer = lines.find((line) => line.id === id)?.uuid;
   // A subvolume may be moved into a younger one, so that parents need not come first.
   for (let more = true; more; ) {
     more = false;
@@ -95,7 +96,11 @@ export function descendants(listed: string, id: string): Nested[] {
       below.add(line.id);
       more = true;
       if (line.path.split('/').every((part) => part !== '' && part !== '.' && part !== '..'))
-        found.push({ path: line.path, uuid: line.uuid });
+        found.push({
+          path: line.path,
+          uuid: line.uuid,
+          ...(outer !== undefined && line.source === outer ? { isSnapshotOfOuter: true } : {}),
+        });
     }
   }
   return found.sort((a, b) => depth(a.path) - depth(b.path) || (a.path < b.path ? -1 : 1));
@@ -149,11 +154,13 @@ async function parentUuid(path: string): Promise<string | undefined> {
  * Removes a subvolume with all that is in it; a directory or nothing at all is as welcome. In one step when nothing is
  * nested, otherwise after a rename, so that a crash leaves no half of it under its name.
  * @param trash Folder of the same file system for what is on its way out.
+ * @param beforeNested Runs before the first change to a subvolume that has others in it.
  */
-export async function removeSubvolume(path: string, trash: string): Promise<void> {
+export async function removeSubvolume(path: string, trash: string, beforeNested?: () => Promise<void>): Promise<void> {
   if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
   if (!isSubvolume(path)) return removeDirectory(path, trash);
   if ((await run(['btrfs', 'subvolume', 'delete', path])).exitCode === 0) return;
+  await beforeNested?.();
   let aside = path;
   if (dirname(path) !== trash) {
     aside = join(trash, randomBytes(8).toString('hex'));
@@ -174,8 +181,8 @@ async function removeNested(path: string): Promise<void> {
 
 /** Names that no list can tell (they may hold newlines): an emptied subvolume goes like a directory. */
 async function removeByWalking(path: string): Promise<void> {
-  for (const mountPoint of await mountPointsBelow(path)) throw new Fault('internal', 'Something is mounted in a volume', { mountPoint });
-  const result = await run(['rm', '--recursive', '--force', '--', path], { timeoutMs: REMOVE_TIME_MS_MAX });
+  await requireNoMounts(path);
+  const result = await run(['rm', '--recursive', '--force', '--', path]);
   if (result.exitCode !== 0) throw new Fault('internal', `Failed to remove: ${result.stderr.trim().slice(-2000)}`, { path });
 }
 

@@ -1,6 +1,7 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { pipeStream } from '../transport/stream-programs.js';
 import { clearPlace, copySubvolume, isReadOnly, nestedSubvolumes, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
 
@@ -49,7 +50,7 @@ async function transferOne(source: string, folder: string, signal: AbortSignal):
 }
 
 async function removeReceived(folder: string, trash: string): Promise<void> {
-  const parts = await readdir(folder).catch(() => []);
+  const parts = (await ifPresent(readdir(folder))) ?? [];
   for (const part of parts) await removeSubvolume(join(folder, part), trash);
   await removeSubvolume(folder, trash);
 }

@@ -7,12 +7,12 @@ import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { Undo } from '@incus/base/undo.js';
 import { bindMount, mountPointsBelow, unmountBelow } from '../../host/mount.js';
-import { run } from '../../host/process.js';
 import { ContentCheck } from '../content-check.js';
 import type {
   CopySource,
   Fill,
   ImageFiles,
+  PlannedChange,
   PoolResources,
   PoolSpec,
   ProgressReport,
@@ -23,6 +23,8 @@ import type {
   VolumeSpec,
   VolumeType,
 } from '../driver.js';
+import { checkChange, checkPoolRemoval, requireNoMounts, requireNoVolumes } from '../foreign-objects.js';
+import { type OnProblem, reporting, runIfInstalled } from '../programs.js';
 import { ImageCache } from '../image-cache.js';
 import { fileDisk } from '../disk-file.js';
 import { copyVolume, TreeCopier } from '../tree-copy.js';
@@ -66,7 +68,7 @@ export interface DirDriverOptions {
   readonly sidecar: string;
   readonly spares: SpareOptions;
   /** Something in the background failed; nobody waits for it, so it only goes to the log. */
-  readonly onProblem: (what: string, error: unknown) => void;
+  readonly onProblem: OnProblem;
 }
 
 /** What runs for one pool beside its directories. */
@@ -138,11 +140,10 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
 
   async deletePool(pool: PoolSpec): Promise<void> {
     if (!(await isDirectory(pool.path))) return;
-    await this.mountPool(pool);
+    const { trees } = await this.open(pool);
     // What other members have in it stays, and is no reason for this one to keep its part.
-    for (const folder of (await othersIn(pool)).length > 0 ? [] : Object.keys(CONTENT_FOLDERS)) {
-      if ((await readdir(join(pool.path, folder))).length > 0) throw conflict('The storage pool is currently in use', { folder });
-    }
+    if ((await othersIn(pool)).length === 0) await requireNoVolumes(pool);
+    await checkPoolRemoval(trees, pool, { outlivesPool: sourceOf(pool) !== pool.path });
     await this.dismantle(pool);
     await rmdir(pool.path);
   }
@@ -193,6 +194,10 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
 
   hasVolume(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
     return isDirectory(this.volumePath(pool, volume));
+  }
+
+  async checkForeignObjects(pool: PoolSpec, target: VolumeRef | SnapshotRef, change: PlannedChange): Promise<void> {
+    await checkChange((await this.open(pool)).trees, pool, target, change);
   }
 
   async listVolumes(pool: PoolSpec): Promise<VolumeRef[]> {
@@ -269,6 +274,7 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
   async renameVolume(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
     invariant(from.type === to.type, 'a volume keeps its type');
     const target = freeVolumePath(pool, to);
+    await this.checkForeignObjects(pool, from, { action: 'rename' });
     for (const served of [this.volumePath(pool, from), this.snapshotsPath(pool, from)]) await this.files.end(served);
     const { trees } = await this.open(pool);
     await Undo.run(async (undo) => {
@@ -297,10 +303,10 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
   }
 
   async deleteVolume(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    const { trash } = await this.open(pool);
+    const { trees } = await this.open(pool);
     await this.snapshots.requireNone(pool, volume);
     await this.files.end(this.volumePath(pool, volume));
-    await trash.discard(this.volumePath(pool, volume));
+    await trees.discard(this.volumePath(pool, volume));
   }
 
   snapshotsPath(pool: PoolSpec, volume: VolumeRef): string {
@@ -404,16 +410,17 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
     if (source !== pool.path && !(await isSameDirectory(source, pool.path))) await bindMount(source, pool.path);
     makeFolders(pool);
     const staging = ownFolder(pool, STAGING);
-    await spreadOverDisk(staging);
+    await spreadOverDisk(staging, this.options.onProblem);
     const trash = new Trash(ownFolder(pool, TRASH), (error) => this.options.onProblem('Failed to remove a volume', error));
     const trees = this.treesWith(trash);
     const images = new ImageCache(ownFolder(pool, FOLDERS.image), staging, trees, this.options.onProblem);
     const { clock, spares: limits, onProblem } = this.options;
     const spares = new SpareClones(staging, this.copier, trash, clock, limits, onProblem);
     // What is here was being made when the daemon died.
-    for (const name of await readdir(staging)) await trash.discard(join(staging, name));
+    for (const name of await readdir(staging))
+      await reporting(onProblem, `Failed to remove "${join(staging, name)}"`, () => trash.discard(join(staging, name)));
     await trash.sweep();
-    await this.snapshots.putBack(pool, trees);
+    await this.snapshots.putBack(pool, trees, onProblem);
     await images.load();
     return { trash, trees, images, spares };
   }
@@ -433,7 +440,7 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
       rewrite: (path, work) => work(path),
       move: (from, to) => rename(from, to),
       reach: () => Promise.resolve(),
-      discard: (path) => trash.discard(path),
+      discard: (path) => requireNoMounts(path).then(() => trash.discard(path)),
     };
   }
 
@@ -441,6 +448,7 @@ export class DirDriver implements StorageDriver, TransferableVolumes {
     const opening = this.pools.get(path);
     if (opening === undefined) return;
     this.pools.delete(path);
+    // The caller that opened the pool gets its failure.
     const open = await opening.catch(() => undefined);
     if (open === undefined) return;
     await open.spares.stop();
@@ -500,6 +508,6 @@ async function checkSource(pool: PoolSpec): Promise<void> {
  * the last deleted one was, and a file system without journal then walks over all inodes freed in the last minute for
  * each file it makes: seconds instead of fractions of one. Only a hint: other file systems do not know it.
  */
-async function spreadOverDisk(folder: string): Promise<void> {
-  await run(['chattr', '-f', '+T', '--', folder]).catch(() => undefined);
+async function spreadOverDisk(folder: string, onProblem: OnProblem): Promise<void> {
+  await runIfInstalled(['chattr', '-f', '+T', '--', folder], onProblem);
 }

@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
+import { ifPresent } from '../../host/if-present.js';
 import { readImageMetadata } from '../../image/image-metadata.js';
 import { MemoryTree } from '../../instance/fake/memory-tree.js';
 import { MemorySftpServer } from '../../instance/fake/sftp-server.js';
@@ -171,6 +172,11 @@ export class FakeStorageDriver implements StorageDriver, TransferableVolumes {
 
   hasVolume(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
     return exists(this.volumePath(pool, volume));
+  }
+
+  /** Only the daemon writes to these pools. */
+  checkForeignObjects(): Promise<void> {
+    return Promise.resolve();
   }
 
   async listVolumes(pool: PoolSpec): Promise<VolumeRef[]> {
@@ -416,8 +422,5 @@ async function moveIfThere(from: string, to: string): Promise<void> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  return stat(path).then(
-    () => true,
-    () => false,
-  );
+  return ifPresent(stat(path)).then((found) => found !== undefined);
 }

@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { isTrueOrEmpty, quote } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { settingOf } from '../volume-config.js';
 import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
@@ -12,15 +12,13 @@ import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-la
 /** Names of logical volumes as the stock daemon makes them, and the commands that deal with them. */
 
 const DEFAULT_THIN_POOL = 'IncusThinPool';
-/** Making and removing large volumes may wait for a busy disk. */
-const COMMAND_MS = 600_000;
 
 export const groupOf = (pool: PoolSpec): string => pool.config['lvm.vg_name'] || pool.name;
 export const isThin = (pool: PoolSpec): boolean => isTrueOrEmpty(pool.config['lvm.use_thinpool']);
 export const thinPoolOf = (pool: PoolSpec): string => pool.config['lvm.thinpool_name'] || DEFAULT_THIN_POOL;
 
 export async function lvm(program: string, ...args: readonly string[]): Promise<string> {
-  return runOk([program, ...args], { timeoutMs: COMMAND_MS, outputBytesMax: 64 * 1024 * 1024 });
+  return runOk([program, ...args]);
 }
 
 /** A hyphen parts the name of a snapshot from that of its volume. */

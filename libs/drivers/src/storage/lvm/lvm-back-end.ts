@@ -7,7 +7,8 @@ import { anything, isBool, isSize, isUint32, optional } from '@incus/api/value-c
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
-import { runOk } from '../../host/process.js';
+import { refuseForeign } from '../foreign-objects.js';
+import { type OnProblem, reporting, runOk } from '../programs.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
 import {
   createLoopFile,
@@ -27,6 +28,7 @@ import type { Copier } from '../tree-copy.js';
 import { requireUnchanged, type Rules } from '../volume-config.js';
 import { disksOf, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
 import { FILE_SYSTEM_RULES } from '../file-systems.js';
+import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,
   figures,
@@ -138,8 +140,8 @@ export class LvmBackEnd implements TreeBackEnd {
     if (isThin(pool)) await lvm('lvextend', '--extents', '+100%FREE', `${groupOf(pool)}/${thinPoolOf(pool)}`);
   }
 
-  async mount(pool: PoolSpec): Promise<MountedTrees> {
-    const own = await claimVolumes(pool);
+  async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
+    const own = await claimVolumes(pool, onProblem);
     makeFolders(pool);
     const [files, disks] = [new LvmTrees(pool, this.copier), new LvmDisks(disksOf(pool), this.copier)];
     const places = new Map<string, Mountable | undefined>();
@@ -147,8 +149,15 @@ export class LvmBackEnd implements TreeBackEnd {
     for (const { name, path, diskPlace } of own) {
       // What was being made when the daemon died.
       if (path.startsWith(join(pool.path, STAGING))) {
-        await unmountPlace(path);
-        await lvm('lvremove', '--force', `${groupOf(pool)}/${name}`);
+        await reporting(onProblem, `Failed to remove logical volume "${name}"`, async () => {
+          const dependents = dependentsOf(name, await listVolumesOf(groupOf(pool)));
+          refuseForeign(
+            `remove "${name}"`,
+            dependents.map((one) => foreignSnapshot(groupOf(pool), one.name)),
+          );
+          await unmountPlace(path);
+          await lvm('lvremove', '--force', `${groupOf(pool)}/${name}`);
+        });
       } else if (diskPlace !== undefined) diskPlaces.push(diskPlace);
       else if (inSnapshots(pool, path)) places.set(path, undefined);
       else {
@@ -156,8 +165,8 @@ export class LvmBackEnd implements TreeBackEnd {
         places.set(path, { isMountedAs: (entry) => isActive(device) && entry.device === numberOf(device), mount: () => files.reach(path) });
       }
     }
-    const trees = new TreesWithDisks(pool, files, disks, files);
-    return (await trees.arrange(places, diskPlaces)) ? this.mount(pool) : { trees, limits: trees };
+    const trees = new TreesWithDisks(pool, files, disks, files, onProblem);
+    return (await trees.arrange(places, diskPlaces)) ? this.mount(pool, onProblem) : { trees, limits: trees };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {
@@ -255,7 +264,7 @@ async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
 }
 
 /** Finds the pool's logical volumes, and activates those that are no snapshots. @throws Fault when there is no such group */
-async function claimVolumes(pool: PoolSpec): Promise<OwnVolume[]> {
+async function claimVolumes(pool: PoolSpec, onProblem: OnProblem): Promise<OwnVolume[]> {
   const [group, owner] = [groupOf(pool), ownerOf(pool)];
   if (isOnLoopFile(pool)) await attach(pool);
   const tags = await tagsOf(group);
@@ -268,7 +277,14 @@ async function claimVolumes(pool: PoolSpec): Promise<OwnVolume[]> {
   const untagged = [...thinPool, ...(isSharedGroup(pool, tags) ? own : [])].filter((volume) => !volume.tags.includes(owner));
   await change(pool, untagged, '--addtag', owner);
   const inactive = own.filter(({ name, path }) => !inSnapshots(pool, path) && !isActive(join('/dev', group, name)));
-  await change(pool, [...thinPool, ...inactive], '--activate', 'y', '--ignoreactivationskip');
+  const activate = ['--activate', 'y', '--ignoreactivationskip'];
+  try {
+    await change(pool, [...thinPool, ...inactive], ...activate);
+  } catch (error) {
+    // Only the thin pool is needed. A volume that stayed inactive is tried again when it is mounted.
+    await change(pool, thinPool, ...activate);
+    onProblem(`Failed to activate some logical volumes of pool "${pool.name}"`, error);
+  }
   return own;
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { bytesOf } from '../../host/block-device.js';
-import { runOk } from '../../host/process.js';
+import { runOk } from '../programs.js';
 import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
 import { copyDisk } from '../disk-content.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
@@ -8,9 +8,6 @@ import type { VolumeSpec } from '../driver.js';
 import { inSnapshots, storedAt } from '../volume-layout.js';
 import { deviceOf, isActive, isThin, lvm, STRIPE_KEYS, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
-
-/** Writing zeros over a large disk takes its time. */
-const ERASE_MS = 24 * 3600 * 1000;
 
 /** Disks of one pool as logical volumes without a file system of ours. */
 export class LvmDisks extends LvmTrees implements DiskTrees {
@@ -68,6 +65,6 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
   /** Outside of a thin pool there is what others left. */
   private async erase(path: string, from: number): Promise<void> {
     if (isThin(this.pool)) return;
-    await runOk(['blkdiscard', '--zeroout', '--offset', String(from), deviceOf(this.pool, path)], { timeoutMs: ERASE_MS });
+    await runOk(['blkdiscard', '--zeroout', '--offset', String(from), deviceOf(this.pool, path)]);
   }
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { CopySource, VolumeSpec } from '../driver.js';
 import {
   clearRoot,
@@ -24,9 +24,10 @@ import { isMountPoint, makePlace, mountedType, unmountPlace } from '../mounted-p
 import type { TreeLimits } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
-import type { FileTrees } from '../trees.js';
+import type { FileTrees, ForeignObject } from '../trees.js';
 import { requireUnchanged } from '../volume-config.js';
 import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../volume-layout.js';
+import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,
   groupOf,
@@ -49,7 +50,6 @@ import {
 export const EXTENT_BYTES = 4 * 1024 ** 2;
 /** Room for a file system around the disk of a virtual machine. */
 const OVERHEAD = 1.04;
-const SYNC_MS = 3600 * 1000;
 
 /**
  * Trees of one pool as logical volumes, each with a file system and mounted on its directory. In a thin pool a clone is a snapshot
@@ -181,6 +181,25 @@ export class LvmTrees implements FileTrees, TreeLimits {
     if (!inSnapshots(this.pool, to)) await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
   }
 
+  async foreignObjects(paths: readonly string[]): Promise<ForeignObject[]> {
+    if (paths.length === 0) return [];
+    const volumes = await listVolumesOf(groupOf(this.pool));
+    return paths
+      .flatMap((path) => dependentsOf(volumeNameOf(this.pool, path), volumes))
+      .filter(({ name }) => this.stockSnapshotAt(name) === undefined)
+      .map(({ name }) => foreignSnapshot(groupOf(this.pool), name));
+  }
+
+  async asForeign(path: string): Promise<ForeignObject[]> {
+    return (await this.exists(path)) ? [foreignSnapshot(groupOf(this.pool), volumeNameOf(this.pool, path))] : [];
+  }
+
+  /** The path of a snapshot that a stock server made outside of a thin pool. */
+  private stockSnapshotAt(name: string): string | undefined {
+    const path = isThin(this.pool) ? undefined : pathOfName(this.pool, name);
+    return path !== undefined && inSnapshots(this.pool, path) && existsSync(path) ? path : undefined;
+  }
+
   async discard(path: string): Promise<void> {
     if (!existsSync(path)) return;
     await this.hide(path);
@@ -295,7 +314,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
 
   protected async sync(path: string): Promise<void> {
     try {
-      await runOk(['sync', '--file-system', '--', path], { timeoutMs: SYNC_MS });
+      await runOk(['sync', '--file-system', '--', path]);
     } catch (cause) {
       throw new Fault('internal', `Failed to write to the pool, which may be out of disk space: ${messageOf(cause)}`, {}, { cause });
     }
@@ -324,7 +343,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     if (isThin(this.pool)) return;
     const name = volumeNameOf(this.pool, path);
     for (const { name: snapshot, origin } of await listVolumesOf(groupOf(this.pool))) {
-      const place = origin === name ? pathOfName(this.pool, snapshot) : undefined;
+      const place = origin === name ? this.stockSnapshotAt(snapshot) : undefined;
       if (place === undefined) continue;
       const staged = stagingPath(this.pool, 'freed');
       await this.clone(place, staged, new AbortController().signal);

@@ -1,4 +1,4 @@
-import { run } from '../../host/process.js';
+import { runIfInstalled } from '../programs.js';
 import { TreeDriver, type TreeDriverOptions } from '../tree.driver.js';
 import { TreeCopier } from '../tree-copy.js';
 import { LvmBackEnd } from './lvm-back-end.js';
@@ -12,7 +12,7 @@ export class LvmDriver extends TreeDriver {
 
   /** Undefined on a machine without the tools, or whose kernel has no device mapper. */
   static async probe(options: TreeDriverOptions): Promise<LvmDriver | undefined> {
-    const answer = await run(['lvm', 'version']).catch(() => undefined);
+    const answer = await runIfInstalled(['lvm', 'version'], options.onProblem);
     const versions = [...(answer?.stdout ?? '').matchAll(/ version:\s+(.+)$/gm)].map(([, version]) => version);
     // Without device mapper there is no version of its driver.
     return versions.length < 3 ? undefined : new LvmDriver(versions.join(' / '), options);

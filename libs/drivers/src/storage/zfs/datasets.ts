@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join, relative, sep } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../programs.js';
 import type { PoolSpec } from '../driver.js';
 import { IMAGE_NAME } from '../image-cache.js';
 import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../volume-layout.js';
@@ -32,17 +32,17 @@ export const KEPT_SNAPSHOT = 'kept-';
 /** Says whether a ZFS volume holds a `filesystem` or is a disk. */
 export const CONTENT_TYPE = 'incus:content_type';
 
+/** With the value `keep`, objects of others are set aside, and are no reason to refuse a change. Datasets inherit it. */
+export const FOREIGN_POLICY = 'incus-ts:foreign';
+
 export const randomName = (): string => randomBytes(8).toString('hex');
 export const snapshotName = (snapshot: string): string => `${SNAPSHOT}${snapshot}`;
-/** The parts of `DATASET@LABEL`. */
-export const datasetPart = (name: string): string => name.split('@')[0] ?? '';
+/** The parts of `DATASET@LABEL`. A bookmark is `DATASET#LABEL`. */
+export const datasetPart = (name: string): string => name.split(/[@#]/)[0] ?? '';
 export const labelPart = (name: string): string => name.split('@')[1] ?? '';
 
-/** Copying, removing and sending a volume of some terabytes takes hours; what hangs must still end some day. */
-const LONG_MS = 24 * 3600 * 1000;
-
 export async function zfs(...args: readonly string[]): Promise<string> {
-  return runOk(['zfs', ...args], { timeoutMs: LONG_MS, outputBytesMax: 64 * 1024 * 1024 });
+  return runOk(['zfs', ...args]);
 }
 
 /** Where a path of the pool is kept. */
@@ -86,19 +86,27 @@ export interface Dataset {
   readonly guid: string;
   readonly origin: string;
   readonly clones: readonly string[];
+  /** The transaction group in which it was created. A bookmark has that of its snapshot. */
+  readonly txg: number;
+  /** Of a snapshot with a `zfs hold`. */
+  readonly isHeld: boolean;
+  /** Of a snapshot that ZFS destroys with its last clone or hold. */
+  readonly isDoomed: boolean;
+  /** See {@link FOREIGN_POLICY}. */
+  readonly keepsForeign: boolean;
 }
 
+export const WITH_BOOKMARKS = 'all';
+
 /** Everything below a dataset, itself included: parents first, snapshots oldest first. Empty when there is none. */
-export async function listBelow(dataset: string, types = 'all'): Promise<Dataset[]> {
-  const fields = `name,type,origin,clones,${CONTENT_TYPE},zoned,guid`;
-  const { exitCode, stdout, stderr } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset], {
-    outputBytesMax: 64 * 1024 * 1024,
-  });
+export async function listBelow(dataset: string, types = 'filesystem,volume,snapshot'): Promise<Dataset[]> {
+  const fields = `name,type,origin,clones,${CONTENT_TYPE},zoned,guid,createtxg,userrefs,defer_destroy,${FOREIGN_POLICY}`;
+  const { exitCode, stdout, stderr } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset]);
   if (exitCode !== 0 && /does not exist|no such pool/.test(stderr)) return [];
   if (exitCode !== 0) throw new Fault('internal', `Failed to list dataset "${dataset}": ${stderr.trim()}`);
   const rows = lines(stdout).map((line) => line.split('\t'));
   const zvols = new Set(rows.filter(([, type]) => type === 'volume').map(([name]) => name));
-  return rows.map(([name = '', , origin = '-', clones = '', contentType = '-', zoned, guid = '']) => {
+  return rows.map(([name = '', , origin = '-', clones = '', contentType = '-', zoned, guid = '', txg, holds, doomed, policy]) => {
     const isZvol = zvols.has(name.split('@')[0]);
     return {
       name,
@@ -108,6 +116,10 @@ export async function listBelow(dataset: string, types = 'all'): Promise<Dataset
       guid,
       origin,
       clones: clones.split(',').filter((clone) => clone !== '' && clone !== '-'),
+      txg: Number(txg),
+      isHeld: Number(holds) > 0,
+      isDoomed: doomed === 'on',
+      keepsForeign: policy === 'keep',
     };
   });
 }
@@ -129,7 +141,9 @@ export const lines = (text: string): string[] => text.split('\n').filter((line) 
 /** The first of these names that exists. */
 export async function firstOf(...names: readonly string[]): Promise<string | undefined> {
   // Complains about the others, and lists those that there are.
-  const { stdout } = await run(['zfs', 'list', '-H', '-t', 'all', '-o', 'name', '--', ...names]);
+  const { exitCode, stdout, stderr } = await run(['zfs', 'list', '-H', '-t', 'all', '-o', 'name', '--', ...names]);
+  if (exitCode !== 0 && !/does not exist|no such pool/.test(stderr))
+    throw new Fault('internal', `Failed to list dataset "${names.join('", "')}": ${stderr.trim()}`);
   const found = new Set(lines(stdout));
   return names.find((name) => found.has(name));
 }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { getSystemErrorName, promisify } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { datasetPart, labelPart, lines, listBelow, property, zfs } from './datasets.js';
+import { ownProperties } from './properties.js';
 
 /**
  * Datasets that containers manage themselves, and the children that they create. A container chooses their mount points, so they stay
@@ -53,7 +54,7 @@ export async function cloneChildren(snapshot: string, target: string): Promise<v
     // All clones first: they inherit `mountpoint=legacy`, so that none is mounted.
     for (const child of children) await zfs('clone', '-p', child, cloneOf(child));
     for (const child of children) {
-      const keys = lines(await zfs('get', '-H', '-s', 'local,received', '-o', 'property', 'all', datasetPart(child)));
+      const keys = await ownProperties(datasetPart(child));
       const settings = [];
       // One by one: values may contain line breaks.
       for (const key of keys) if (!NOT_COPIED.has(key)) settings.push(`${key}=${await property(datasetPart(child), key)}`);

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { run } from '../../host/process.js';
+import { run } from '../programs.js';
 import type { SnapshotRef, VolumeType } from '../driver.js';
 import { FOLDERS } from '../volume-layout.js';
 import { type Dataset, KEPT_SNAPSHOT, listBelow, zfs } from './datasets.js';

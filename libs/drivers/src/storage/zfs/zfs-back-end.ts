@@ -4,10 +4,12 @@ import { dirname, isAbsolute, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { anything, type Check, isBool, isSize, optional } from '@incus/api/value-checks.js';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
-import { run, runOk } from '../../host/process.js';
+import { refuseForeign } from '../foreign-objects.js';
+import { type OnProblem, reporting, run, runOk } from '../programs.js';
+import type { ForeignObject } from '../trees.js';
 import type { PoolResources, PoolSpec, SnapshotRef, VolumeSpec } from '../driver.js';
 import {
   createLoopFile,
@@ -27,11 +29,12 @@ import type { ImageVariant } from '../image-cache.js';
 import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
 import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
 import type { Copier } from '../tree-copy.js';
-import { requireUnchanged, type Rules } from '../volume-config.js';
-import { CONTENT_FOLDERS, disksOf, FOLDERS, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
+import { requireUnchanged, type Rules, settingOf } from '../volume-config.js';
+import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt } from '../volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
+  datasetPart,
   DELETED,
   firstOf,
   isBuried,
@@ -43,6 +46,8 @@ import {
   zfs,
 } from './datasets.js';
 import { setZoned, zonedBelow } from './delegation.js';
+import { loadKey } from './encryption.js';
+import { foreignInPool, isForeignSnapshot, isTemporary } from './foreign-datasets.js';
 import { bringBackSnapshots, ownSnapshots } from './own-snapshots.js';
 import { ZfsDisks } from './zfs-disks.js';
 import { isBlockMode, ZfsFiles } from './zfs-files.js';
@@ -157,25 +162,26 @@ export class ZfsBackEnd implements TreeBackEnd {
     await runOk(['zpool', 'online', '-e', rootOf(pool), loopFile(pool)]);
   }
 
-  async mount(pool: PoolSpec): Promise<MountedTrees> {
+  async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     const found = await importPool(pool);
     const root = rootOf(pool);
+    await loadKey(root);
     // One that comes from the stock daemon has no label yet.
     if ((await property(root, OWNER)) !== pool.name) await zfs('set', `${OWNER}=${pool.name}`, root);
     makeFolders(pool);
-    const files = new ZfsFiles(pool, this.copier, (other) => mountedPools.get(other.path)?.files);
-    const disks = new ZfsDisks(disksOf(pool), this.copier);
+    const files = new ZfsFiles(pool, this.copier, onProblem, (other) => mountedPools.get(other.path)?.files);
+    const disks = new ZfsDisks(disksOf(pool), this.copier, onProblem);
     const guestDisks = new Set(found.filter((dataset) => isGuestDisk(pool, dataset)));
     files.remember(found.filter((dataset) => !guestDisks.has(dataset)));
     // The name of a removed ZFS volume does not say what it was.
     disks.remember(found.filter((dataset) => guestDisks.has(dataset) || (dataset.isZvol && isBuried(pool, dataset.name))));
     if (canDelegate(this.version)) await files.delegate(unzonedParents(pool, found));
-    const gone = await clear(pool, found, files);
+    const gone = await clear(pool, found, files, onProblem);
     const present = found.filter((dataset) => !gone.has(dataset.name) && !guestDisks.has(dataset));
     const diskPlaces = [...guestDisks].flatMap(({ name }) => pathOf(disksOf(pool), name) ?? []);
-    const trees = new TreesWithDisks(pool, files, disks, new ZfsLimits(pool, files));
+    const trees = new TreesWithDisks(pool, files, disks, new ZfsLimits(pool, files), onProblem);
     mountedPools.set(pool.path, { spec: pool, trees, limits: trees, files, disks });
-    return (await trees.arrange(filePlaces(pool, present, files), diskPlaces)) ? this.mount(pool) : { trees, limits: trees };
+    return (await trees.arrange(filePlaces(pool, present, files), diskPlaces)) ? this.mount(pool, onProblem) : { trees, limits: trees };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {
@@ -212,12 +218,15 @@ export class ZfsBackEnd implements TreeBackEnd {
     return false;
   }
 
+  foreignObjects(pool: PoolSpec): Promise<ForeignObject[]> {
+    return foreignInPool(pool);
+  }
+
   async remove(pool: PoolSpec): Promise<void> {
     const root = rootOf(pool);
     if (await this.isMade(pool)) {
       await unmountPlace(pool.path);
-      const others = (await listBelow(root, 'filesystem,volume')).filter(({ name }) => !isOurs(name.slice(root.length + 1)));
-      if (others.length > 0) throw new Fault('conflict', `ZFS pool has leftover datasets: ${others.map(({ name }) => name).join(', ')}`);
+      refuseForeign(`delete storage pool "${pool.name}"`, await foreignInPool(pool));
       await (root.includes('/') ? zfs('destroy', '-r', root) : runOk(['zpool', 'destroy', root]));
     }
     mountedPools.delete(pool.path);
@@ -245,7 +254,12 @@ export const canDelegate = (version: string): boolean => !/^(0\.|2\.[01]\.)/.tes
 /** Delegated volumes with children that are not zoned, as a stock server leaves them. */
 function unzonedParents(pool: PoolSpec, found: readonly Dataset[]): string[] {
   const parents = new Set(found.map(({ name }) => dirname(name)));
-  return found.filter(({ name, isZoned }) => !isZoned && parents.has(name) && pathOf(pool, name) !== undefined).map(({ name }) => name);
+  // The children of any other volume are the operator's. Without a row they may be a container's, which must not be mounted.
+  const mayBeDelegated = (path: string | undefined): boolean => {
+    const stored = path === undefined ? undefined : storedAt(pool, path);
+    return stored === undefined ? path !== undefined : isTrue(settingOf(pool, stored, 'zfs.delegate'));
+  };
+  return found.filter(({ name, isZoned }) => !isZoned && parents.has(name) && mayBeDelegated(pathOf(pool, name))).map(({ name }) => name);
 }
 
 /** Datasets with files, by their paths. Snapshots are mounted when somebody asks for them. */
@@ -263,32 +277,34 @@ function filePlaces(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees):
 }
 
 /** What was being made or copied when the daemon died, and what was kept for clones that are gone. @returns what went */
-async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees): Promise<ReadonlySet<string>> {
+async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees, onProblem: OnProblem): Promise<ReadonlySet<string>> {
   const gone = new Set<string>();
-  const deleted = `${join(rootOf(pool), DELETED)}/`;
+  const deleted = join(rootOf(pool), DELETED);
+  const withSnapshots = found.filter((one) => isForeignSnapshot(pool, one)).map(({ name }) => datasetPart(name));
+  const kept = new Set(withSnapshots.filter((name) => isBuried(pool, name)));
+  const isOfVolume = (name: string): boolean => (pathOf(pool, name) ?? pathOf(disksOf(pool), name)) !== undefined;
   for (const { name, clones } of found) {
-    if (name.startsWith(`${deleted}${STAGING.slice(1)}/`) && !name.includes('@')) {
-      // Snapshots in block mode are mounted through staged clones.
-      for (const folder of [STAGING, ...SNAPSHOT_FOLDERS]) await unmountPlace(join(pool.path, folder));
-      await trees.destroy(name);
-      gone.add(name);
-    } else if (name.includes(`@${COPY_SNAPSHOT}`) && clones.length === 0 && !name.startsWith(deleted)) {
-      await zfs('destroy', name);
-    } else if (isBuried(pool, name) && !name.includes('@')) await trees.unearth(name);
+    const dataset = datasetPart(name);
+    await reporting(onProblem, `Failed to remove the leftover "${name}"`, async () => {
+      if (name === dataset && dirname(name) === join(deleted, STAGING.slice(1))) {
+        // Snapshots in block mode are mounted through staged clones.
+        for (const folder of [STAGING, ...SNAPSHOT_FOLDERS]) await unmountPlace(join(pool.path, folder));
+        await trees.destroy(name);
+        gone.add(name);
+      } else if (name.includes(`@${COPY_SNAPSHOT}`) && isTemporary(name) && clones.length === 0) {
+        if (!name.startsWith(`${deleted}/`) && isOfVolume(dataset)) await zfs('destroy', '-r', '-d', name);
+      } else if (name === dataset && isBuried(pool, name) && !kept.has(name)) await trees.unearth(name);
+    });
   }
+  if (kept.size > 0)
+    onProblem(
+      `${kept.size} deleted datasets of pool "${pool.name}" still take space`,
+      conflict(`They have foreign snapshots: see "${deleted}"`),
+    );
   return gone;
 }
 
 const lstatOf = (path: string) => lstatSync(path, { throwIfNoEntry: false });
-
-/** What is in a pool without volumes: the folders of the stock daemon, ours, and what was kept for clones. */
-function isOurs(name: string): boolean {
-  const [folder = '', ...rest] = name.split('/');
-  if (folder === '' || folder === DELETED) return true;
-  if (SNAPSHOT_FOLDERS.includes(folder)) return rest.length <= 1;
-  // Old LXD pools have `snapshots`.
-  return rest.length === 0 && [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, 'snapshots'].includes(folder);
-}
 
 function sourcesOf(pool: PoolSpec): { readonly arrangement: readonly string[]; readonly devices: readonly string[] } {
   const source = sourceOf(pool);

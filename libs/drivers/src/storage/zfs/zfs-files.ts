@@ -1,6 +1,6 @@
 import { isTrue } from '@incus/api/go-text.js';
 import { bytesOf } from '../../host/block-device.js';
-import { runOk } from '../../host/process.js';
+import { runOk } from '../programs.js';
 import type { VolumeSpec } from '../driver.js';
 import {
   clearRoot,
@@ -22,7 +22,6 @@ import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, resizeZvol, roundedSize, showZvol } from './zvols.js';
 
 const AS_FILE_SYSTEM = [...AS_DISK, '-o', `${CONTENT_TYPE}=filesystem`];
-const FLUSH_MS = 3600 * 1000;
 
 export const isBlockMode = (volume: VolumeSpec | undefined): boolean =>
   volume !== undefined && !isDisk(volume) && isTrue(volume.config['zfs.block_mode']);
@@ -130,7 +129,7 @@ export class ZfsFiles extends ZfsTrees {
   /** Freezing empties the journal. One process also thaws, so that a crash of the daemon leaves nothing frozen. */
   protected override async flush(path: string): Promise<void> {
     if (inSnapshots(this.pool, path) || !(await this.isZvol(this.find(path))) || !(await isMountPoint(path))) return;
-    await runOk(['flock', this.pool.path, 'sh', '-c', 'fsfreeze --freeze "$0" && fsfreeze --unfreeze "$0"', path], { timeoutMs: FLUSH_MS });
+    await runOk(['flock', this.pool.path, 'sh', '-c', 'fsfreeze --freeze "$0" && fsfreeze --unfreeze "$0"', path]);
   }
 
   private async isZvol(name: string): Promise<boolean> {

@@ -1,7 +1,7 @@
 import { isTrue } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run } from '../../host/process.js';
+import { run } from '../programs.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { mountOptionsOf, remountDevice } from '../file-systems.js';
 import type { TreeLimits } from '../tree.driver.js';

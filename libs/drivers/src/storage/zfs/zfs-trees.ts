@@ -3,15 +3,16 @@ import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
-import { Fault } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { mountFileSystem } from '../../host/mount.js';
-import { run } from '../../host/process.js';
+import { commandLine, namesOf } from '../foreign-objects.js';
+import { type OnProblem, run } from '../programs.js';
 import type { CopySource, VolumeSpec } from '../driver.js';
 import { isMountPoint, makePlace, removePlace, unmountPlace } from '../mounted-places.js';
 import type { Copier } from '../tree-copy.js';
 import { removeTree } from '../tree-removal.js';
-import type { FileTrees } from '../trees.js';
+import type { FileTrees, ForeignObject, ForeignSearch } from '../trees.js';
 import { settingOf } from '../volume-config.js';
 import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../volume-layout.js';
 import {
@@ -20,6 +21,7 @@ import {
   datasetPart,
   DELETED,
   firstOf,
+  FOREIGN_POLICY,
   IMAGE_SNAPSHOT,
   isBuried,
   KEPT_SNAPSHOT,
@@ -30,13 +32,20 @@ import {
   property,
   randomName,
   rootOf,
+  WITH_BOOKMARKS,
   zfs,
 } from './datasets.js';
 import { cloneChildren, renameZoned, setZoned } from './delegation.js';
+import { loadKey } from './encryption.js';
+import { describeForeign, foreignDataset, foreignIn, isOwnSnapshot } from './foreign-datasets.js';
+import { carryProperties } from './properties.js';
 import { transferDataset } from './transfer.js';
 
 /** As the stock daemon has them: nobody but the daemon mounts volumes. */
 const MOUNTING = ['-o', 'mountpoint=legacy', '-o', 'canmount=noauto'];
+
+/** Leaves room in the name of a dataset that is set aside for those of its snapshots. */
+const HINT_LENGTH = 48;
 
 /**
  * Trees of one pool as datasets, each mounted on its directory. A snapshot of a volume is one of its dataset. Where its content
@@ -48,8 +57,6 @@ export class ZfsTrees implements FileTrees {
   readonly snapshotsAtomically = true;
   /** Whether any dataset may be zoned or have children. Other pools save a command per step. */
   private hasDelegated = false;
-  /** Whether anything is kept only for its clones. */
-  private hasBuried = false;
 
   /** Paths of the snapshots that are datasets of their own. */
   private readonly own = new Set<string>();
@@ -57,6 +64,7 @@ export class ZfsTrees implements FileTrees {
   constructor(
     protected readonly pool: PlacedPool,
     protected readonly copier: Copier,
+    private readonly onProblem: OnProblem,
     /** Finds the trees of another ZFS pool. */
     private readonly treesOf: (pool: PlacedPool) => ZfsTrees | undefined = () => undefined,
   ) {}
@@ -67,7 +75,6 @@ export class ZfsTrees implements FileTrees {
       this.hasDelegated ||= isZoned;
       const path = pathOf(this.pool, name);
       if (path !== undefined && inSnapshots(this.pool, path) && !name.includes('@')) this.own.add(path);
-      this.hasBuried ||= isBuried(this.pool, datasetPart(name));
     }
   }
 
@@ -112,12 +119,11 @@ export class ZfsTrees implements FileTrees {
 
   async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const wish = this.pool.config['zfs.clone_copy'] ?? '';
     await this.withSnapshot(from, async (snapshot) => {
+      if (this.isCloned) return this.cloneSnapshot(snapshot, path);
       // An operator may want copies that share nothing with their source, or nothing but the image that both were made of.
-      if (isFalse(wish)) await this.receive(snapshot, path, signal);
-      else if (wish === 'rebase') await this.receive(snapshot, path, signal, await this.imageOf(snapshot));
-      else await this.cloneSnapshot(snapshot, path);
+      const base = this.pool.config['zfs.clone_copy'] === 'rebase' ? await this.imageOf(snapshot) : undefined;
+      await this.receive(snapshot, path, signal, base);
     });
   }
 
@@ -180,7 +186,12 @@ export class ZfsTrees implements FileTrees {
 
   async mountDataset(name: string, path: string, _volume?: VolumeSpec): Promise<void> {
     makePlace(path);
-    await mountFileSystem(name, path, 'zfs');
+    try {
+      await mountFileSystem(name, path, 'zfs');
+    } catch (error) {
+      if (!(await loadKey(name))) throw error;
+      await mountFileSystem(name, path, 'zfs');
+    }
   }
 
   /** Options for the clones and copies of a dataset. */
@@ -231,6 +242,48 @@ export class ZfsTrees implements FileTrees {
     if (dirname(from) === join(this.pool.path, FORMER)) await this.dropDoubles(to);
   }
 
+  async foreignObjects(paths: readonly string[], { restored, setsAside = false }: ForeignSearch): Promise<ForeignObject[]> {
+    if (setsAside) return [];
+    const names = new Set(paths.map((path) => this.find(path)));
+    const base = restored !== undefined && this.isCloned ? this.find(restored) : undefined;
+    const keeping = commandLine('zfs', 'set', `${FOREIGN_POLICY}=keep`, rootOf(this.pool));
+    const objects: ForeignObject[] = [];
+    for (const name of names) {
+      const dataset = datasetPart(name);
+      if (name !== dataset && names.has(dataset)) continue;
+      const listed = await listBelow(dataset, WITH_BOOKMARKS);
+      const since = listed.find((one) => one.name === base)?.txg ?? 0;
+      const isAffected = (one: Dataset): boolean => one.txg > since && (name === dataset || labelPart(one.name) === labelPart(name));
+      // The operator gave these a name of ours.
+      const lookAlikes = listed.filter((one) => one.name.includes('@') && isAffected(one) && !one.isDoomed && this.lacksPlace(one.name));
+      objects.push(...lookAlikes.map((one) => foreignDataset(one.name)));
+      if (listed[0]?.keepsForeign === true) continue;
+      const found = foreignIn(this.pool, listed, since).filter((one) => name === dataset || isAffected(one));
+      objects.push(...(await describeForeign(this.pool, listed, found)).map((one) => ({ ...one, keeping })));
+    }
+    return objects;
+  }
+
+  async asForeign(path: string): Promise<ForeignObject[]> {
+    const name = await firstOf(this.find(path));
+    return name === undefined ? [] : [foreignDataset(name)];
+  }
+
+  carrySettings(former: string, path: string): Promise<void> {
+    return carryProperties(this.find(former), this.find(path));
+  }
+
+  /** Whether copies within the pool are clones, and so a restored volume takes over the older snapshots. */
+  private get isCloned(): boolean {
+    const wish = this.pool.config['zfs.clone_copy'] ?? '';
+    return !isFalse(wish) && wish !== 'rebase';
+  }
+
+  private lacksPlace(snapshot: string): boolean {
+    const place = pathOf(this.pool, snapshot);
+    return place !== undefined && !existsSync(place);
+  }
+
   async discard(path: string): Promise<void> {
     if (!existsSync(path)) return;
     const dataset = this.find(path);
@@ -243,8 +296,8 @@ export class ZfsTrees implements FileTrees {
     if (readdirSync(path).length === 0) rmdirSync(path);
     else await removeTree(path);
     if (origin.includes(`@${KEPT_SNAPSHOT}`)) await this.destroySnapshot(origin);
-    // The folder of a volume's snapshots goes with the last of them, and is no error while there are others.
-    if (this.own.delete(path)) await run(['zfs', 'destroy', dirname(dataset)]);
+    // The folder of a volume's snapshots goes with the last of them.
+    if (this.own.delete(path) && !this.hasOwnSnapshots(dirname(path))) await this.destroy(dirname(dataset));
   }
 
   /** The dataset at a path, or the snapshot of one. */
@@ -261,48 +314,58 @@ export class ZfsTrees implements FileTrees {
     return join(this.pool.path, FORMER, `${basename(dirname(volume))}.${basename(volume)}`);
   }
 
-  /** Removes a dataset with its snapshots. What something was cloned from stays out of sight as long as the clones do. */
+  /** Removes a dataset with its snapshots. One that has clones or foreign objects is set aside as long as those exist. */
   async destroy(dataset: string): Promise<void> {
-    const origin = this.hasBuried ? await property(dataset, 'origin').catch(() => '') : '';
-    const result = await patiently(['zfs', 'destroy', '-r', dataset]);
+    const listed = await listBelow(dataset, WITH_BOOKMARKS);
+    const foreign = foreignIn(this.pool, listed);
+    if (foreign.length > 0) return this.bury(dataset, foreign);
+    const result = listed.length === 0 ? undefined : await patiently(['zfs', 'destroy', '-r', dataset]);
     if (result?.includes('does not exist') === true) return;
     if (result !== undefined) {
       if (!result.includes('dependent clones')) throw new Fault('internal', `Failed to remove dataset "${dataset}": ${result}`);
-      await this.bury(dataset);
-      return;
+      return this.bury(dataset, []);
     }
-    const [buried = ''] = origin.split('@');
+    const buried = datasetPart(listed[0]?.origin ?? '');
     if (isBuried(this.pool, buried)) await this.unearth(buried);
   }
 
   private async destroySnapshot(snapshot: string): Promise<void> {
     const result = await patiently(['zfs', 'destroy', '-r', snapshot]);
     // The snapshots of a refresh that is undone go with the new content.
-    if (result === undefined || result.includes('could not find any snapshots')) return;
-    if (!result.includes('dependent clones')) throw new Fault('internal', `Failed to remove snapshot "${snapshot}": ${result}`);
+    if (result === undefined || /could not find any snapshots|does not exist/.test(result)) return;
+    const isHeld = async (): Promise<boolean> =>
+      (await listBelow(datasetPart(snapshot), 'snapshot')).some((one) => one.isHeld && labelPart(one.name) === labelPart(snapshot));
+    if (!result.includes('dependent clones') && !(await isHeld()))
+      throw new Fault('internal', `Failed to remove snapshot "${snapshot}": ${result}`);
     const aside = `${snapshot.split('@')[0]}@deleted-${randomName()}`;
     await zfs('rename', '-r', snapshot, aside);
-    // It goes with the last of its clones.
+    // It goes with the last of its clones and holds.
     await zfs('destroy', '-r', '-d', aside);
   }
 
-  private async bury(dataset: string): Promise<void> {
+  private async bury(dataset: string, foreign: readonly Dataset[]): Promise<void> {
     const [first = '', kind = '', name = ''] = dataset.slice(rootOf(this.pool).length + 1).split('/');
     // A former content is called by its volume. What lies among those is taken for a restore that did not end.
     const called = first !== DELETED ? first : kind === FORMER.slice(1) ? name : kind;
     const folder = Object.values(FOLDERS).find((one) => called.startsWith(one)) ?? FOLDERS.custom;
-    const grave = join(rootOf(this.pool), DELETED, folder, randomName());
+    // The operator finds it by the volume's name.
+    const hint = foreign.length === 0 ? '' : `${basename(dataset).replace(`${folder}.`, '').slice(0, HINT_LENGTH)}-`;
+    const grave = join(rootOf(this.pool), DELETED, folder, `${hint}${randomName()}`);
     await this.rename(dataset, grave);
-    this.hasBuried = true;
     await zfs('set', 'reservation=none', 'refreservation=none', grave);
-    for (const { name } of await listBelow(grave, 'snapshot')) await zfs('destroy', '-d', name);
+    const snapshots = await listBelow(grave, 'snapshot');
+    // With no foreign objects found, the snapshots of children are those of a container.
+    const isOurs = (one: Dataset): boolean => isOwnSnapshot(this.pool, one) || (foreign.length === 0 && datasetPart(one.name) !== grave);
+    for (const { name } of snapshots.filter(isOurs)) await zfs('destroy', '-d', name);
+    if (foreign.length > 0)
+      this.onProblem(`ZFS dataset "${dataset}" was set aside as "${grave}"`, conflict(`It has foreign objects: ${namesOf(foreign)}`));
   }
 
-  /** Removes what was kept for clones that are gone, and what that was a clone of. */
+  /** Removes what was kept for clones and foreign objects that are gone, and what that was a clone of. */
   async unearth(buried: string): Promise<void> {
-    const below = await listBelow(buried);
+    const below = await listBelow(buried, WITH_BOOKMARKS);
     if (below.length === 0 || below.some(({ clones }) => clones.some((clone) => !clone.startsWith(`${buried}/`)))) return;
-    await this.destroy(buried);
+    if (foreignIn(this.pool, below).length === 0) await this.destroy(buried);
   }
 
   protected datasetOf(path: string): string {
@@ -438,7 +501,7 @@ const PAUSE_MS = 250;
  */
 async function patiently(argv: readonly [string, ...string[]]): Promise<string | undefined> {
   for (let tries = 1; ; tries++) {
-    const { exitCode, stderr } = await run(argv, { timeoutMs: 3600_000 });
+    const { exitCode, stderr } = await run(argv);
     if (exitCode === 0) return undefined;
     if (!stderr.includes('busy') || tries === TRIES) return stderr.trim().replaceAll('\n', ' ');
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));

@@ -4,7 +4,8 @@ import { dirname, join } from 'node:path';
 import { isTrue } from '@incus/api/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { run } from '../../host/process.js';
+import { ifPresent } from '../../host/if-present.js';
+import { runIfInstalled } from '../programs.js';
 import type { Origin } from '../content-check.js';
 import type { CopySource, PoolSpec, ReplicationOrder, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from '../driver.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
@@ -39,12 +40,12 @@ export class ZfsDriver extends TreeDriver implements StreamingVolumes {
 
   /** Undefined on a machine without the tools or the kernel module. */
   static async probe(options: TreeDriverOptions): Promise<ZfsDriver | undefined> {
-    if ((await run(['zfs', 'version']).catch(() => undefined)) === undefined) return undefined;
+    if ((await runIfInstalled(['zfs', 'version'], options.onProblem)) === undefined) return undefined;
     const versionFile = '/sys/module/zfs/version';
-    const versionOf = (): Promise<string | undefined> => readFile(versionFile, 'utf8').catch(() => undefined);
+    const versionOf = (): Promise<string | undefined> => ifPresent(readFile(versionFile, 'utf8'));
     let version = await versionOf();
     if (version === undefined) {
-      await run(['modprobe', 'zfs']).catch(() => undefined);
+      await runIfInstalled(['modprobe', 'zfs'], options.onProblem);
       version = await versionOf();
     }
     return version === undefined ? undefined : new ZfsDriver(version.trim(), options);

@@ -6,10 +6,12 @@ import { isTrue } from '@incus/api/go-text.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { Fault } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
+import { ifPresent } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { settingOf } from '../volume-config.js';
-import { property, zfs } from './datasets.js';
+import { lines, property, zfs } from './datasets.js';
+import { loadKey } from './encryption.js';
 
 /** ZFS volumes and their devices. */
 
@@ -61,8 +63,10 @@ export async function showZvol(name: string): Promise<string> {
   if (!existsSync(device)) {
     const [dataset = '', snapshot] = name.split('@');
     if (snapshot !== undefined) await zfs('set', 'snapdev=visible', dataset);
+    const [mode, keyStatus] = lines(await property(dataset, 'volmode,keystatus'));
+    if (keyStatus === 'unavailable') await loadKey(dataset);
     // The stock daemon hides the disks of machines that are stopped.
-    if ((await property(dataset, 'volmode')) === 'none') await zfs('set', 'volmode=dev', dataset);
+    if (mode === 'none') await zfs('set', 'volmode=dev', dataset);
   }
   return until(`device "${device}"`, () => deviceNamed(name));
 }
@@ -79,7 +83,7 @@ const NAMERS = ['/usr/lib/udev/zvol_id', '/lib/udev/zvol_id'];
 async function deviceNamed(name: string): Promise<string | undefined> {
   const program = NAMERS.find((file) => existsSync(file));
   if (program === undefined) throw new Fault('unavailable', 'The program zvol_id is missing, which belongs to the tools of ZFS');
-  const device = await realpath(deviceOf(name)).catch(() => undefined);
+  const device = await ifPresent(realpath(deviceOf(name)));
   if (device === undefined) return undefined;
   const { exitCode, stdout } = await run([program, device]);
   return exitCode === 0 && stdout.trim() === name.replaceAll(' ', '+') ? device : undefined;
