@@ -138,7 +138,7 @@ test('instances share a physical network whose parent is a bridge', () => {
   ip(`link add hb${tag} type bridge`);
   try {
     ok('network', 'create', 'shared', '--type=physical', `parent=hb${tag}`);
-    daemon.ok(['admin', 'init', '--preseed'], { input: `networks: [{name: hb${tag}, type: physical, config: {parent: hb${tag}}}]` });
+    ok('network', 'create', `hb${tag}`, '--type=physical', `parent=hb${tag}`);
     ok('launch', 'busybox', 's1', '--network', 'shared');
     ok('launch', 'busybox', 's2', '--network', `hb${tag}`);
     expect(ip(`-o link show master hb${tag}`).trim().split('\n')).toHaveLength(2);
