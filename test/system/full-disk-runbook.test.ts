@@ -1,8 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { fillDisk } from '../fixtures/fill-disk.js';
 import { until } from '../fixtures/until.js';
 
 let cluster: FakeCluster;
@@ -40,15 +41,7 @@ afterAll(async () => {
   await cluster?.dispose();
 }, 60_000);
 
-/** Takes every free block, as an instance that still writes does. */
-function fill(): void {
-  mkdirSync(join(disk, 'ballast'), { recursive: true });
-  try {
-    for (;;) appendFileSync(join(disk, 'ballast/log'), Buffer.alloc(1 << 20));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
-  }
-}
+const fill = (): void => fillDisk(join(disk, 'ballast'));
 
 /** An eighth of the disk, in pieces of 2 MiB. */
 const isReserveWhole = (): boolean =>
@@ -82,7 +75,7 @@ test('a member with a full disk gets no new instances, and the run-book frees it
   runAll(evacuating);
   expect(placeOf('web')).not.toBe('m1');
 
-  rmSync(join(disk, 'ballast'), { recursive: true });
+  rmSync(join(disk, 'ballast'));
   await until(() => !isKnown() && isReserveWhole(), 60_000, 'the warning to end and the reserve to grow back');
   cluster.ok(2, 'cluster', 'restore', 'm1', '--force');
   expect(placeOf('web')).toBe('m1');

@@ -1,4 +1,4 @@
-import type { IncomingMessage, RequestListener } from 'node:http';
+import type { RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { AuditTrail } from './audit/audit-trail.js';
 import { AuditJournal } from './audit/journal.js';
@@ -58,12 +58,12 @@ export async function createApplication(base: Base): Promise<Application> {
     journal: new AuditJournal(join(settings.paths.databases, 'audit.pending')),
     operation: (id) => (operations().has(id) ? operations().get(id) : undefined),
   });
-  const upgrades = new Upgrades(trust, lifecycle, { router, config, credentials: logins, auditor });
+  const fullDisk = new FullDiskRequests(store, base.reserve, (id) => (operations().has(id) ? operations().get(id).done : undefined));
+  const upgrades = new Upgrades(trust, lifecycle, { router, config, credentials: logins, auditor, fullDisk });
   upgrades.register(eventsRoute(events, store));
   const measured = (): DaemonMetrics => http.nest.get(DaemonMetrics);
   const onAnswer = (answer: Answered): void => measured().noteAnswer(answer);
   const module = DaemonModule.of({ ...base, events, upgrades, peers, trust, logins, auditor });
-  const fullDisk = new FullDiskRequests(store, base.reserve, (id) => (operations().has(id) ? operations().get(id).done : undefined));
   const http: HttpApp = await createHttpApp({
     ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk },
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
@@ -76,8 +76,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const handlers = {
     request: routing,
     isTrustedProxy: (address: string) => isTrustedProxy(config, address),
-    upgrade: (request: IncomingMessage, socket: never, head: never) =>
-      void fullDisk.serveUpgrade(request.url ?? '', () => upgrades.dispatch(request, socket, head, routing as RequestListener)),
+    upgrade: (request: never, socket: never, head: never) => void upgrades.dispatch(request, socket, head, routing as RequestListener),
   };
   return { events, peers, http, handlers: handlers as never, config, router, failureDetector };
 }

@@ -1,6 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { StaleReads } from '@incus/db/store/stale-reads.js';
 import type { Store } from '@incus/db/store/store.js';
+import { may } from '../access/authorizer.js';
+import type { Caller } from '../access/caller.js';
+import { SERVER } from '../access/entitlements.js';
 import type { DiskReserve } from '../member/disk-reserve.js';
 import { INTERNAL_CALLS } from '../member/internal-calls.js';
 
@@ -44,10 +47,10 @@ export class FullDiskRequests {
 
   /** A hook that calls back, because the handler has to run inside of `StaleReads.run`. */
   serve(request: FastifyRequest, reply: FastifyReply, done: () => void): void {
-    const treatment = this.treatmentNow(request);
+    const treatment = request.is404 ? undefined : this.treatmentNow(request.caller, request);
     if (treatment === undefined) return done();
     const reads = treatment === 'frees' ? undefined : anyAge();
-    const endUse = treatment === 'reads' ? undefined : this.reserve.use(this.store);
+    const endUse = treatment === 'reads' ? undefined : this.reserve.use(this.store, may(request.caller, 'can_edit', SERVER));
     if (treatment === 'frees') this.reserve.makeRoom();
     const end = (): void => {
       reads?.end();
@@ -62,16 +65,19 @@ export class FullDiskRequests {
   }
 
   /** For the upgrade of a connection, such as to SFTP. */
-  async serveUpgrade(url: string, work: () => Promise<void>): Promise<void> {
-    if (this.treatmentNow({ method: 'GET', url }) === undefined) return work();
+  async serveUpgrade(caller: Caller, url: string, work: () => Promise<void>): Promise<void> {
+    if (this.treatmentNow(caller, { method: 'GET', url }) === undefined) return work();
     const reads = anyAge();
     await reads.run(work).finally(() => reads.end());
   }
 
-  private treatmentNow(request: Parameters<typeof treatmentOf>[0]): FullDiskTreatment | undefined {
+  private treatmentNow({ identity }: Caller, request: Parameters<typeof treatmentOf>[0]): FullDiskTreatment | undefined {
     // Reads are most requests, and need no help before the replica stands still.
     if (request.method === 'GET' && !this.store.isFull) return undefined;
-    const treatment = treatmentOf(request, this.store.log.status().members.length > 1);
+    const isClustered = this.store.log.status().members.length > 1;
+    // A replica that stands still may trust a client that the cluster has revoked. A member that forwards a request has checked that.
+    if (isClustered && this.store.isFull && identity.kind !== 'unix' && identity.kind !== 'member') return undefined;
+    const treatment = treatmentOf(request, isClustered);
     return treatment !== undefined && (this.store.isFull || this.reserve.isDiskFull) ? treatment : undefined;
   }
 }

@@ -14,6 +14,7 @@ import type { Lifecycle } from '../lifecycle.js';
 import { port } from '../port.js';
 import { answerFor, errorBody } from './fault.filter.js';
 import { refuseForeignSockets, type ServerConfig } from './cross-site.js';
+import type { FullDiskRequests } from './full-disk-requests.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { queryOf } from './request.js';
 
@@ -59,6 +60,7 @@ export class Upgrades {
       readonly config?: ServerConfig;
       readonly credentials?: Credentials;
       readonly auditor?: Auditor;
+      readonly fullDisk?: FullDiskRequests;
     } = {},
   ) {}
 
@@ -149,7 +151,7 @@ export class Upgrades {
       this.trust.effectiveProject(project, feature),
     );
     refuseForeignSockets(request.headers, caller, this.options.config);
-    await route.handle({
+    const upgrade: Upgrade = {
       caller,
       params,
       query: queryOf({ url: request.url ?? '' }),
@@ -164,7 +166,9 @@ export class Upgrades {
         if (protocol === 'sftp' || protocol === 'nbd') this.options.auditor?.opened(caller, protocol, path);
         return acceptRaw(protocol);
       },
-    });
+    };
+    const { fullDisk } = this.options;
+    await (fullDisk === undefined ? route.handle(upgrade) : fullDisk.serveUpgrade(caller, path, () => route.handle(upgrade)));
   }
 
   private find(request: IncomingMessage): Found | undefined {

@@ -27,6 +27,7 @@ const LOOK_MS = 250;
 export class DiskReserve {
   private readonly space: ReservedSpace;
   private users = 0;
+  private isAdminUsing = false;
   /** The present use may not shrink the reserve below this. */
   private floorBytes = 0;
   private timer: NodeJS.Timeout | undefined;
@@ -86,10 +87,17 @@ export class DiskReserve {
     }
   }
 
-  /** Lets the database work on a full disk. @returns Ends the use; call it once. */
-  use(store: Pick<Store, 'acceptWhileFull' | 'isWaiting'>): () => void {
+  /**
+   * Lets the database work on a full disk.
+   * @param isForAdmin Other clients get nothing of the second half of the reserve, however often they ask.
+   * @returns Ends the use; call it once.
+   */
+  use(store: Pick<Store, 'acceptWhileFull' | 'isWaiting'>, isForAdmin = true): () => void {
+    const floorBytes = Math.max(this.space.bytes, isForAdmin ? 0 : this.wholeBytes) / 2;
+    // Uses that overlap share one floor, unless an administrator joins those of other clients.
+    if (this.users === 0 || (isForAdmin && !this.isAdminUsing)) this.floorBytes = floorBytes;
+    this.isAdminUsing = isForAdmin || (this.users > 0 && this.isAdminUsing);
     if (this.users++ === 0) {
-      this.floorBytes = Math.floor(this.space.bytes / 2);
       this.timer = setInterval(() => void (store.isWaiting && this.makeRoom()), LOOK_MS).unref();
       store.acceptWhileFull(true);
     }
@@ -109,10 +117,13 @@ export class DiskReserve {
   }
 
   private async grow(): Promise<void> {
-    const { free, size } = this.space.disk;
-    const wanted = Math.min(RESERVE_BYTES + COPIES_OF_DATABASE * this.databaseBytes, size * SHARE_OF_DISK_MAX);
+    const wanted = this.wholeBytes;
     const missing = wanted - this.space.bytes;
-    if (missing >= PIECE_BYTES && free >= missing + wanted) await this.space.growTo(wanted);
+    if (missing >= PIECE_BYTES && this.freeBytes >= missing + wanted) await this.space.growTo(wanted);
+  }
+
+  private get wholeBytes(): number {
+    return Math.min(RESERVE_BYTES + COPIES_OF_DATABASE * this.databaseBytes, this.space.disk.size * SHARE_OF_DISK_MAX);
   }
 
   private get databaseBytes(): number {
