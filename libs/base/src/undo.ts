@@ -1,4 +1,4 @@
-import { Fault, messageOf } from './fault.js';
+import { Fault, publicMessageOf } from './fault.js';
 
 type Step = { readonly what: string; readonly run: () => Promise<void> | void };
 
@@ -28,13 +28,13 @@ export class Undo {
       try {
         await step.run();
       } catch (error) {
-        failures.push(`${step.what}: ${messageOf(error)}`);
+        failures.push(`${step.what}: ${publicMessageOf(error)}`);
       }
     }
     return failures;
   }
 
-  /** Runs `work`; if it throws, undoes what it registered and rethrows, with what stayed behind in the detail. */
+  /** Runs `work`; if it throws, undoes what it registered and rethrows, saying which steps could not be undone. */
   static async run<T>(work: (undo: Undo) => Promise<T>): Promise<T> {
     const undo = new Undo();
     try {
@@ -45,7 +45,8 @@ export class Undo {
       const leftBehind = await undo.rollback();
       if (leftBehind.length === 0) throw error;
       const kind = error instanceof Fault ? error.kind : 'internal';
-      throw new Fault(kind, messageOf(error), { leftBehind }, { cause: error });
+      const message = `${publicMessageOf(error)}. Could not undo all of it: ${leftBehind.join('; ')}`;
+      throw new Fault(kind, message, { leftBehind }, { cause: error });
     }
   }
 }

@@ -1,4 +1,4 @@
-import { access, chmod, mkdtemp, open, readdir, rename, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
@@ -6,6 +6,7 @@ import type { ImageFiles } from '@incus/drivers/storage/driver.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../volumes/daemon-folders.js';
 import { KeyedTurns } from '../volumes/keyed-turns.js';
+import { isPresent } from '@incus/drivers/host/if-present.js';
 
 /** Files of one image on their way in: where they lie now. */
 export interface IncomingFiles {
@@ -67,9 +68,9 @@ export class ImageFileStore {
    */
   async locate(fingerprint: string): Promise<ImageFiles> {
     const metadataPath = this.path(fingerprint);
-    if (!(await exists(metadataPath))) throw new Fault('unavailable', 'Image not available on any online member');
+    if (!(await isPresent(metadataPath))) throw new Fault('unavailable', 'Image not available on any online member');
     const rootfsPath = `${metadataPath}.rootfs`;
-    return { fingerprint, metadataPath, rootfsPath: (await exists(rootfsPath)) ? rootfsPath : undefined };
+    return { fingerprint, metadataPath, rootfsPath: (await isPresent(rootfsPath)) ? rootfsPath : undefined };
   }
 
   /** Moves files to their final place. Those of the same image already there are equal by definition and replaced. */
@@ -106,13 +107,4 @@ export class ImageFileStore {
 async function moveTo(from: string, to: string): Promise<void> {
   await chmod(from, 0o600);
   await rename(from, to);
-}
-
-async function exists(path: string): Promise<boolean> {
-  try {
-    await access(path);
-    return true;
-  } catch {
-    return false;
-  }
 }

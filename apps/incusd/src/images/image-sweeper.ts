@@ -76,8 +76,9 @@ export class ImageSweeper {
       try {
         await this.removal.remove({ project }, fingerprint);
       } catch (error) {
-        // Somebody deleted it meanwhile.
-        if (!(error instanceof Fault) || error.kind !== 'not-found') throw error;
+        // A client may have deleted it since the read. One failure does not keep the other images.
+        if (!(error instanceof Fault) || error.kind !== 'not-found')
+          this.log.error({ err: error, fingerprint, project }, 'could not delete an expired image; the next sweep retries it');
       }
     }
   }

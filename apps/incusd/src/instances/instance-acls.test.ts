@@ -6,13 +6,17 @@ import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
 test('access lists of an instance are applied once for each state of the database, and again after a failure', async () => {
   const nic = { type: 'nic', 'security.acls': 'web' };
   const instance = { id: 7, name: 'c1', project: 'default', expandedDevices: { eth0: nic } } as unknown as InstanceRecord;
-  const store = { revision: 1, readNow: (): unknown => [{ instance, rules: { wanted: '', revision: 1 } }] };
+  const store = { revision: 1, readNow: (): unknown => [instance] };
   const applied: number[] = [];
   let isBroken = false;
   const reconciler = new InstanceAclsReconciler(
     store as never,
     { id: 1 } as never,
-    { isRunning: () => true, exclusiveSoon: (_id: number, _activity: string, work: () => Promise<void>) => work() } as never,
+    {
+      isRunning: () => true,
+      isActive: () => true,
+      exclusiveSoon: (_id: number, _activity: string, work: () => Promise<void>) => work(),
+    } as never,
     {
       followLive: async () => {
         applied.push(store.revision);

@@ -3,8 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import { messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/go-text.js';
 import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../access/caller.js';
 import type { ProfileContent } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -33,12 +35,12 @@ export class ProfileRollout {
   ) {}
 
   /** @param former What the profile held before it changed. @returns One line per instance that could not be updated. */
-  async apply(former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
+  async apply(caller: Caller, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
     const byNode = new Map<number, InstanceRecord[]>();
     for (const { nodeId } of users) byNode.set(nodeId, []);
     for (const user of users) byNode.get(user.nodeId)?.push(user);
     const told = [...byNode].map(([node, some]) =>
-      node === this.thisMember.id ? this.applyHere(some) : this.applyOnPeer(node, former, some),
+      node === this.thisMember.id ? this.applyHere(some) : this.applyOnPeer(caller, node, former, some),
     );
     return (await Promise.all(told)).flat();
   }
@@ -83,13 +85,14 @@ export class ProfileRollout {
   }
 
   /** An offline member is skipped: its instances read the new profile at their next start. */
-  private async applyOnPeer(nodeId: number, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
+  private async applyOnPeer(caller: Caller, nodeId: number, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
     const node = this.peers.find(nodeId);
     if (node === undefined || !this.peers.isReachable(node)) {
       this.log.warn(
         { member: node?.name, profile: former.name },
         'instances of an offline member get a changed profile at their next start',
       );
+      caller.warn?.(`Member ${quote(node?.name ?? '')} is offline. Its instances get the changed profile at their next start`);
       return [];
     }
     const body = { profile: former, ids: users.map((user) => user.id) };

@@ -46,7 +46,7 @@ export class InstanceProfileUsers implements ProfileUsers {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  async profileChanging(_caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
+  async profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
     const content = { project: profile.project, name: profile.name, config: put.config, devices: put.devices };
     const users = await this.store.read((view) =>
       profile.usedBy.map(({ project, instance }) => {
@@ -76,6 +76,7 @@ export class InstanceProfileUsers implements ProfileUsers {
     await commit();
     const former = { project: profile.project, name: profile.name, config: profile.config, devices: profile.devices };
     const failures = await this.rollout.apply(
+      caller,
       former,
       users.map(({ before }) => before),
     );

@@ -29,9 +29,8 @@ export class ApplyFailures {
     this.failures.set(keyOf(object), { failure: { ...object, reason: publicMessageOf(error), revision: since }, wanted });
   }
 
-  /** @returns Whether the object had failed. */
-  clear(object: AppliedObject): boolean {
-    return this.failures.delete(keyOf(object));
+  clear(object: AppliedObject): void {
+    this.failures.delete(keyOf(object));
   }
 
   /** Forgets the failures of objects that no longer exist. */

@@ -15,6 +15,13 @@ import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 /** Time to connect and to be answered, unless the caller says otherwise. */
 const TIMEOUT_MS = 10_000;
 
+/** The cause of the Fault for a member that took the request and did not answer. */
+export class NoAnswerInTime extends Error {
+  constructor() {
+    super('no answer in time');
+  }
+}
+
 interface Asked {
   readonly sent: ClientRequest;
   readonly answered: Promise<IncomingMessage>;
@@ -69,7 +76,7 @@ export class MemberClient {
   async json<T>(call: MemberRequest): Promise<T> {
     const { sent, answered, failure } = this.ask(call);
     // All of it: an answer that begins and does not go on is none.
-    const timer = setTimeout(() => sent.destroy(new Error('no answer in time')), call.timeoutMs ?? TIMEOUT_MS);
+    const timer = setTimeout(() => sent.destroy(new NoAnswerInTime()), call.timeoutMs ?? TIMEOUT_MS);
     try {
       return contentOf<T>(await answered.then(async (response) => ({ status: response.statusCode ?? 0, text: await readText(response) })));
     } catch (error) {
@@ -91,7 +98,7 @@ export class MemberClient {
    */
   async stream(call: MemberRequest): Promise<IncomingMessage> {
     const { sent, answered } = this.ask(call);
-    sent.setTimeout(call.timeoutMs ?? TIMEOUT_MS, () => sent.destroy(new Error('no answer in time')));
+    sent.setTimeout(call.timeoutMs ?? TIMEOUT_MS, () => sent.destroy(new NoAnswerInTime()));
     const response = await answered;
     const status = response.statusCode ?? 0;
     if (status < 400) return response;

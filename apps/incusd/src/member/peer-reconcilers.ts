@@ -3,6 +3,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import type { AppliedObject, ApplyFailure } from './apply-failures.js';
+import { NoAnswerInTime } from './member-client.js';
 import { type Peers, PeersOf } from './peers.js';
 import { type MemberOutcome, rolloutReport } from './rollout-report.js';
 import { type ThisMember, ThisMemberOf } from './this-member.js';
@@ -74,7 +75,9 @@ export class PeerReconcilers {
       if (answer === undefined) return { member, kind: 'offline' };
       // Members of earlier releases answer without a list.
       if (!('error' in answer)) return { member, kind: 'answered', failures: Array.isArray(answer.value) ? answer.value : [] };
-      return isAway(answer.error) ? { member, kind: 'offline' } : { member, kind: 'refused', reason: messageOf(answer.error) };
+      // A member that took the whole time and still sends heartbeats is online, and has not applied the change.
+      const isStuck = isTimeout(answer.error) && this.peers.isReachable(node);
+      return isAway(answer.error) && !isStuck ? { member, kind: 'offline' } : { member, kind: 'refused', reason: messageOf(answer.error) };
     });
   }
 }
@@ -85,3 +88,5 @@ export const savedButNotApplied = (errors: readonly string[]): Fault =>
 /** The member did not answer at all. Errors that a member answered have no `cause`. */
 const isAway = (error: unknown): boolean =>
   error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome') && error.cause !== undefined;
+
+const isTimeout = (error: unknown): boolean => error instanceof Fault && error.cause instanceof NoAnswerInTime;

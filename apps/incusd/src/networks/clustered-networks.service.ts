@@ -111,7 +111,8 @@ export class ClusteredNetworks {
 
   /** Waits until the online members have applied a change. @throws Fault `internal` when one could not */
   confirm(caller: Caller, change: Pick<Rollout, 'baseRevision' | 'isRemoval'>): Promise<void> {
-    return this.peers.confirm(caller, { kind: 'network', ...change });
+    // This member has applied the network itself, but not yet the networks that use it as uplink or peer.
+    return this.peers.confirm(caller, { kind: 'network', here: this.reconciler.reconcile(), ...change });
   }
 
   /** Whoever made its part removes it. */

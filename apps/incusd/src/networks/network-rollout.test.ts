@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Warning } from '@incus/api/warning.js';
+import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake.driver.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
@@ -68,4 +69,22 @@ test('an ACL change that a running instance cannot apply fails and raises a warn
   containers.update = update;
   expect((await dropFrom('nic', '192.0.2.2')).status).toBe(200);
   await until(async () => (await warningsOf('A saved change is not in effect')).join() === 'resolved', 10_000, 'the end of the warning');
+});
+
+test('an ACL change reaches an instance that is starting', async () => {
+  const runtime = daemon.get(InstanceRuntime);
+  const containers = runtime.driver('container') as FakeDriver;
+  expect(await daemon.outcome(await daemon.ask('PUT', '/1.0/instances/c1/state', { action: 'stop', force: true }))).toBe('');
+  const { id } = daemon.store.readNow((view) => getInstance(view, 'default', 'c1'));
+  const start = containers.start.bind(containers);
+  let change: ReturnType<typeof dropFrom> | undefined;
+  containers.start = async (...given) => {
+    const events = daemon.events.length;
+    change = dropFrom('nic', '192.0.2.77');
+    await until(() => daemon.events.length > events, 10_000, 'the commit of the ACL');
+    return start(...given);
+  };
+  expect(await daemon.outcome(await daemon.ask('PUT', '/1.0/instances/c1/state', { action: 'start' }))).toBe('');
+  expect((await change)?.status).toBe(200);
+  expect(JSON.stringify(runtime.applied(id))).toContain('192.0.2.77');
 });

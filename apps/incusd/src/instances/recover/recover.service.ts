@@ -58,16 +58,6 @@ interface UnknownVolume {
 
 type Found = FoundInstance | FoundVolume;
 
-/** The rows of one volume were refused: the transaction is repeated without it. */
-class Refused extends Error {
-  constructor(
-    readonly found: Found,
-    readonly fault: Fault,
-  ) {
-    super(fault.message);
-  }
-}
-
 /** `incus admin recover`: makes rows anew for what lies on pools and is not in the database. */
 @Injectable()
 export class RecoverService {
@@ -93,7 +83,7 @@ export class RecoverService {
   }
 
   /**
-   * Writes the rows of everything that can be recovered, in one transaction.
+   * Writes the rows of everything that can be recovered.
    * @returns What is missing, as {@link validate}, when something is; undefined when it is done.
    * @throws Fault naming the volumes that were found and then refused. The others are recovered.
    */
@@ -142,39 +132,36 @@ export class RecoverService {
     return instances.sort((a, b) => Number(b.found.isOriginal) - Number(a.found.isOriginal));
   }
 
-  /** @param refused Left out; gets the volumes whose rows the database refuses. @returns The instances that were written. */
+  /**
+   * One transaction for each volume, because one change of the database is limited in size. After a crash, the next recovery finds the
+   * rest.
+   * @param refused Left out; gets the volumes whose rows the database refuses.
+   * @returns The instances that were written.
+   */
   private async insertAll(
     caller: Caller,
     scanned: readonly ScannedPool[],
     planned: readonly Recovered[],
     refused: Map<Found, Fault>,
   ): Promise<readonly Recovered[]> {
-    for (;;) {
-      const instances = planned.filter(({ found }) => !refused.has(found));
-      try {
-        await this.store.transaction(async (tx) => {
-          for (const pool of scanned) if (!pool.isKnown) await this.insertPool(tx, caller, pool);
-          const attached = planned.flatMap(({ found }) => [...new Set(volumesOf(tx, found).map(textOf))]);
-          for (const pool of scanned)
-            for (const found of pool.volumes)
-              if (found.kind === 'custom' && !refused.has(found))
-                await blaming(found, this.insertVolume(tx, caller, pool, found, attached));
-          for (const one of instances) {
-            // A move between pools that a crash interrupted leaves the instance in both.
-            if (findInstance(tx, one.found.project, one.found.name) !== undefined)
-              throw new Refused(
-                one.found,
-                failedRecord(one.found, conflict(`Pool ${quote(one.pool.spec.name)} has a second volume of this name`)),
-              );
-            await blaming(one.found, insertRecovered(tx, caller, one));
-          }
-        });
-        return instances;
-      } catch (error) {
-        if (!(error instanceof Refused)) throw error;
-        refused.set(error.found, error.fault);
-      }
-    }
+    const insert = (found: Found, work: (tx: Tx) => Promise<void>): Promise<void> =>
+      this.store.transaction(work).catch((error: unknown) => void refused.set(found, failedRecord(found, error)));
+    await this.store.transaction(async (tx) => {
+      for (const pool of scanned) if (!pool.isKnown) await this.insertPool(tx, caller, pool);
+    });
+    const attached = this.store.readNow((view) => planned.flatMap(({ found }) => [...new Set(volumesOf(view, found).map(textOf))]));
+    for (const pool of scanned)
+      for (const found of pool.volumes)
+        if (found.kind === 'custom' && !refused.has(found))
+          await insert(found, (tx) => this.insertVolume(tx, caller, pool, found, attached));
+    for (const one of planned)
+      await insert(one.found, async (tx) => {
+        // A move between pools that a crash interrupted leaves the instance in both.
+        if (findInstance(tx, one.found.project, one.found.name) !== undefined)
+          throw conflict(`Pool ${quote(one.pool.spec.name)} has a second volume of this name`);
+        await insertRecovered(tx, caller, one);
+      });
+    return planned.filter(({ found }) => !refused.has(found));
   }
 
   private async scanAll(pools: readonly RecoverPool[]): Promise<readonly ScannedPool[]> {
@@ -291,11 +278,6 @@ export class RecoverService {
 
 const failedRecord = ({ kind, name, project }: Found, cause: unknown): Fault =>
   faultFrom(`Failed creating ${kind === 'custom' ? 'volume' : 'instance'} ${quote(name)} record in project ${quote(project)}`, cause);
-
-const blaming = (found: Found, insertion: Promise<void>): Promise<void> =>
-  insertion.catch((error: unknown) => {
-    throw error instanceof Fault ? new Refused(found, failedRecord(found, error)) : error;
-  });
 
 const assumptionsOf = (found: Found): string[] =>
   found.kind === 'custom'

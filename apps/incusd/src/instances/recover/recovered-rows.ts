@@ -30,7 +30,7 @@ export async function insertRecovered(
   { pool, found, instance: planned, profiles, spareUuid }: Recovered,
 ): Promise<void> {
   const { config, name, type } = found;
-  // Inside the transaction, because the original of a copy may have been recovered by it.
+  // Inside the transaction, because the original of a copy may have been recovered just before.
   const own = withOwnIdentity(tx, planned.config);
   const instance = { ...planned, config: { ...own, 'volatile.uuid': own['volatile.uuid'] || spareUuid } };
   const instanceId = await insertInstance(tx, instance);

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync, symlinkSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
@@ -124,6 +124,14 @@ describe('a backup', () => {
     for (const name of ['a', 'b']) rmSync(folder('custom', 'pool', 'default_v', name));
     const commits = await slice.commitsTo('storage_volumes_backups', () => slice.get(BackupSweeper).removeHalfMade());
     expect([await names(), commits]).toEqual([['kept'], 1]);
+  });
+
+  test('whose file cannot be examined stays, and does not stop the sweep of the others', async () => {
+    for (const name of ['loop', 'missing']) expect(await backup({ name })).toBe('');
+    for (const name of ['loop', 'missing']) rmSync(folder('custom', 'pool', 'default_v', name));
+    symlinkSync('loop', folder('custom', 'pool', 'default_v', 'loop'));
+    await slice.get(BackupSweeper).removeHalfMade();
+    expect(await names()).toEqual(['loop']);
   });
 
   test('without a file goes at the next start', async () => {

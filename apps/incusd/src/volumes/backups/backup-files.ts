@@ -6,6 +6,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { DaemonFolders } from '../daemon-folders.js';
 import { KeyedTurns } from '../keyed-turns.js';
 import type { OwnerKey } from '../owner-key.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 
 /** Of backups on their way in or out, as in Incus. */
 const WORKING_PREFIX = 'incus_backup_';
@@ -59,10 +60,8 @@ export class BackupFiles {
   }
 
   async exists(place: BackupPlace, backup: string): Promise<boolean> {
-    return stat(this.path(place, backup)).then(
-      (found) => found.isFile(),
-      () => false,
-    );
+    // Any other failure must not count as missing: the sweeper would delete the backup's record.
+    return (await ifPresent(stat(this.path(place, backup))))?.isFile() === true;
   }
 
   async move(place: BackupPlace, from: string, to: string): Promise<void> {

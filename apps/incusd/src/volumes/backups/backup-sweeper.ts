@@ -76,13 +76,22 @@ export class BackupSweeper {
   /** Those that have no file, in one transaction: a start waits for it, and there may be hundreds. */
   async removeHalfMade(): Promise<void> {
     const halfMade: Found[] = [];
-    for (const found of await this.store.read((view) => this.list(view, () => true)))
-      if (!(await this.files.exists(found.place, found.backup.name))) halfMade.push(found);
+    for (const found of await this.store.read((view) => this.list(view, () => true))) if (await this.hasNoFile(found)) halfMade.push(found);
     if (halfMade.length === 0) return;
     await this.store.transaction(async (tx) => {
       for (const { kind, backup } of halfMade) await kind.table.delete(tx, backup.id);
     });
     for (const { shown } of halfMade) this.log.warn({ backup: shown }, 'deleted a backup whose file is missing');
+  }
+
+  /** A file that cannot be examined keeps its backup, and does not stop the sweep of the others. */
+  private async hasNoFile({ place, backup, shown }: Found): Promise<boolean> {
+    try {
+      return !(await this.files.exists(place, backup.name));
+    } catch (error) {
+      this.log.error({ err: error, backup: shown }, 'could not examine the file of a backup');
+      return false;
+    }
   }
 
   private list(view: View, isWanted: (backup: BackupRecord) => boolean): Found[] {
