@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
@@ -191,6 +191,30 @@ async function expectRepair(network: string): Promise<void> {
     expect(['b', 'c', 'twin'].map(storedAddress)).toEqual(['10.118.0.9', '10.118.0.4', '10.118.0.5']);
     expect([portAddresses(), [...stack.dump().keys()]]).toEqual([before, rows]);
     expect(column('logical_router', 'external_ids')).toContain('incus_owner');
+  });
+
+  test('a restore on a spare machine needs a confirmation, or is detached from OVN', async () => {
+    const spare = await TestDaemon.start({ name: 'ovn-spare' });
+    try {
+      await spare.stop();
+      const restore = (...flags: string[]) =>
+        spawnSync(`${ROOT}/bin/incusd`, ['cluster', 'restore-database', `${stack.dir}/exported.db`, '--yes', ...flags], {
+          env: { ...process.env, INCUS_DIR: spare.dir },
+          encoding: 'utf8',
+        });
+      expect(restore()).toMatchObject({
+        status: 1,
+        stdout: expect.stringContaining(stack.northbound),
+        stderr: expect.stringContaining('--detach-ovn'),
+      });
+      expect(restore('--force').status).toBe(0);
+      expect(restore('--detach-ovn').status).toBe(0);
+      await spare.launch();
+      expect(spare.ok(['config', 'get', 'network.ovn.northbound_connection'])).toContain('detached');
+      expect(spare.ok(['network', 'show', 'base'])).toContain('status: Unavailable');
+    } finally {
+      await spare.dispose();
+    }
   });
 
   test('a rule that names an unknown peer is refused, and a stored one blocks nothing else', async () => {

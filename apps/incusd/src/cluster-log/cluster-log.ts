@@ -28,7 +28,7 @@ Log of this member:
   incusd cluster repair-log [--dry-run] [--yes]      Repair the log of a standalone server
   incusd cluster show-membership
   incusd cluster export-database FILE
-  incusd cluster restore-database FILE [--as NAME] [--dry-run] [--yes] [--force]
+  incusd cluster restore-database FILE [--as NAME] [--dry-run] [--yes] [--force] [--detach-ovn]
 
 INCUS_DIR is the state directory (default /var/lib/incus).`;
 
@@ -51,6 +51,7 @@ export async function runClusterCommand(args: readonly string[], paths: ClusterL
         yes: { type: 'boolean' },
         as: { type: 'string' },
         force: { type: 'boolean' },
+        'detach-ovn': { type: 'boolean' },
         format: { type: 'string', short: 'f' },
         quiet: { type: 'boolean', short: 'q' },
         help: { type: 'boolean', short: 'h' },
@@ -90,7 +91,12 @@ export async function runClusterCommand(args: readonly string[], paths: ClusterL
       case 'show-membership':
         return await printMembership(paths, print);
       case 'restore-database':
-        return await restoreDatabase(paths, rest[0], { as: values.as, isDryRun, isSure: values.yes === true, isForced }, terminal);
+        return await restoreDatabase(
+          paths,
+          rest[0],
+          { as: values.as, isDryRun, isSure: values.yes === true, isForced, isDetachedFromOvn: values['detach-ovn'] === true },
+          terminal,
+        );
       case 'export-database':
         return await exportTo(paths, rest[0], print);
       default:

@@ -1,5 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { ServerConfigValues } from '@incus/api/server-config.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { successorOf } from '@incus/base/lineage.js';
 import { memberId } from '@incus/cluster/raft/types.js';
@@ -20,8 +21,10 @@ export interface RestoreOptions {
   readonly as: string | undefined;
   readonly isDryRun: boolean;
   readonly isSure: boolean;
-  /** Members that do not answer are off: the operator made sure. */
+  /** Members that do not answer are off, and so is the server that made the export: the operator made sure. */
   readonly isForced: boolean;
+  /** The restored server does not connect to OVN, so the original may still run. */
+  readonly isDetachedFromOvn?: boolean;
 }
 
 /** This machine goes on, alone, with the database that was exported once. */
@@ -45,6 +48,13 @@ export async function restoreDatabase(
       : 'This server becomes a standalone server',
   );
   for (const notice of await certificateNotices(paths, exported, identity, isClustered)) terminal.print(notice);
+  const { isDetachedFromOvn = false } = options;
+  const northbound = isDetachedFromOvn ? undefined : sharedNorthbound(paths, exported);
+  if (isDetachedFromOvn) terminal.print('This server does not connect to OVN until you set network.ovn.northbound_connection again');
+  if (northbound !== undefined)
+    terminal.print(
+      `Warning: this server takes over the OVN networks in ${northbound}, and removes networks and ports that were created after the export`,
+    );
   const others = othersIn(exported, self);
   const found = await lookFor(paths, others);
   const running = found.filter((one) => one.sign === 'runs');
@@ -54,12 +64,32 @@ export async function restoreDatabase(
     );
   refuseSilence(found, options.isForced);
   if (options.isDryRun) return 0;
+  if (northbound !== undefined && !options.isForced)
+    throw refusal(
+      "if the server that made the export still runs, both servers undo each other's changes in OVN. Make sure that it is switched off, then use --force. For a rehearsal, use --detach-ovn",
+    );
   if (!options.isSure) throw invalid('Nothing was changed. Run again with --yes');
   const givenUpAt = new Date().toISOString();
   const givenUp = others.map((one) => givenUpOf(one, givenUpAt));
-  await continueFrom(paths, file, exported, self, identity, { isClustered, givenUp });
+  await continueFrom(paths, file, exported, self, identity, { isClustered, givenUp, isDetachedFromOvn });
   terminal.print(`Done. The old database was kept as ${paths.database}.before-restore`);
   return 0;
+}
+
+/** The address of the northbound database, if a different machine may still use the export's OVN networks. */
+function sharedNorthbound(paths: MemberPaths, { ovn, cluster }: ExportedDatabase): string | undefined {
+  if (ovn === undefined || clusterHere(paths) === cluster) return undefined;
+  return ovn.northbound ?? new ServerConfigValues({}).text('network.ovn.northbound_connection');
+}
+
+/** Undefined: the database of this machine is missing or damaged. */
+function clusterHere({ database }: MemberPaths): string | undefined {
+  try {
+    return readExported(database).cluster;
+  } catch (error) {
+    if (error instanceof Fault) return undefined;
+    throw error;
+  }
 }
 
 const othersIn = ({ members }: ExportedDatabase, self: ExportedMember): OtherMember[] =>
@@ -89,7 +119,11 @@ export async function continueFrom(
   exported: ExportedDatabase,
   self: ExportedMember,
   identity: ServerCertificate,
-  { isClustered, givenUp }: { readonly isClustered: boolean; readonly givenUp: readonly GivenUp[] },
+  {
+    isClustered,
+    givenUp,
+    isDetachedFromOvn = false,
+  }: { readonly isClustered: boolean; readonly givenUp: readonly GivenUp[]; readonly isDetachedFromOvn?: boolean },
 ): Promise<void> {
   const [cluster, member] = [successorOf(exported.cluster, freshId()), memberId(freshId())];
   const folder = `raft-${member.slice(0, 8)}`;
@@ -103,6 +137,7 @@ export async function continueFrom(
     paths.database,
     cluster,
     isClustered ? { nodeId: self.id, member, raftAddress, fingerprint, certificate } : undefined,
+    { isDetachedFromOvn },
   );
   if (isClustered) await restoreClusterCertificate(paths, exported);
   const local = OfflineMember.open(paths.localDatabase, Date.now());

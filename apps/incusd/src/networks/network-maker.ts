@@ -10,6 +10,7 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-
 import { NetworkSpecs } from './network-specs.js';
 import { type NetworkRules, NetworksHere } from './networks-here.js';
 import { NetworkNics } from './nic-attachments.port.js';
+import { PartialFailures } from './partial-failures.js';
 
 /** Makes networks on this host, with what belongs to them in the database: reserved addresses, access lists and forwards. */
 @Injectable()
@@ -22,13 +23,14 @@ export class NetworkMaker {
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Inject(ForwardingWatch) private readonly forwarding: ForwardingWatch,
+    @Inject(PartialFailures) private readonly partial: PartialFailures,
   ) {}
 
-  /** From whatever the host has of it. @throws Fault */
+  /** From whatever the host has of it. NICs and links that fail are left to {@link PartialFailures}. @throws Fault */
   async make(network: NetworkRecord): Promise<void> {
     const spec = this.specs.of(network);
     if (network.type === 'bridge') await this.sets.require('inet', spec.acls ?? []);
-    await networkDriver(this.drivers, network.type).converge(spec, this.nicsOf(network));
+    await this.partial.record(spec, () => networkDriver(this.drivers, network.type).converge(spec, this.nicsOf(network)));
     this.here.note(network, rulesOf(spec));
     this.forwarding.look();
     await this.warnOfForwards(spec);
@@ -43,7 +45,7 @@ export class NetworkMaker {
     if (network.type === 'bridge') await this.sets.require('inet', spec.acls ?? []);
     const driver = networkDriver(this.drivers, network.type);
     const isDone = isAsBefore && (await driver.applyAccessLists?.(spec)) === true;
-    if (!isDone) await driver.applyRules(spec, this.nicsOf(network));
+    if (!isDone) await this.partial.record(spec, () => driver.applyRules(spec, this.nicsOf(network)));
     this.here.note(network, rules);
     await this.warnOfForwards(spec);
   }

@@ -1,13 +1,16 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Warning } from '@incus/api/warning.js';
 import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
+import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake.driver.js';
+import { PartlyApplied } from '@incus/drivers/network/partly-applied.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../instances/instance-runtime.js';
 import { type NetworkDrivers, NetworkDriversOf } from './network-drivers.port.js';
+import { PartialFailures } from './partial-failures.js';
 
 let daemon: DaemonSlice;
 let bridges: FakeNetworkDriver;
@@ -52,6 +55,32 @@ test('a forward that cannot be applied is not created', async () => {
   const { error } = await daemon.ask('POST', '/1.0/networks/two/forwards', { listen_address: '192.0.2.10' });
   expect(error).toBe('Failed creating forward: the server could not apply it to network "two": nft failed');
   expect(await daemon.ok('GET', '/1.0/networks/two/forwards')).toEqual([]);
+});
+
+test('a forward stays, with a warning, when its network is applied without one NIC', async () => {
+  const failure = new PartlyApplied([{ fault: new Fault('internal', 'NIC without an address') }]);
+  const applyRules = jest.spyOn(bridges, 'applyRules').mockRejectedValue(failure);
+  const { status, headers } = await daemon.ask('POST', '/1.0/networks/two/forwards', { listen_address: '192.0.2.11' });
+  const calls = applyRules.mock.calls.length;
+  applyRules.mockRestore();
+  expect([status, calls]).toEqual([201, 1]);
+  expect(decodeURIComponent(String(headers['x-incus-warning']))).toContain('still cannot configure network "two": NIC without an address');
+  expect(await daemon.ok('GET', '/1.0/networks/two/forwards')).toHaveLength(1);
+  const mended = await daemon.ask('DELETE', '/1.0/networks/two/forwards/192.0.2.11');
+  expect([mended.status, mended.headers['x-incus-warning']]).toEqual([200, undefined]);
+});
+
+test('a failed link counts against the change that added it, even if it worked at first', async () => {
+  const store = { revision: 5 };
+  const partial = new PartialFailures(store as never, { setUnavailable: () => undefined } as never);
+  const network = { id: 1, project: 'default', name: 'n' };
+  const linkedTo = (...names: string[]) =>
+    ({ ...network, overlay: { transits: names.map((name) => ({ name })) } }) as unknown as NetworkSpec;
+  await partial.record(linkedTo('old'), () => Promise.resolve());
+  store.revision = 9;
+  const failure = new PartlyApplied(['old', 'new'].map((transit) => ({ transit, fault: new Fault('unavailable', transit) })));
+  await partial.record(linkedTo('old', 'new'), () => Promise.reject(failure));
+  expect(partial.of(network).map(({ reason, revision }) => `${reason} ${revision}`)).toEqual(['old 5', 'new 9']);
 });
 
 test('an ACL change that a running instance cannot apply fails and raises a warning until it is applied', async () => {

@@ -52,6 +52,7 @@ import { StoredNetworks } from './ovn/stored-networks.js';
 import { UplinkWatch } from './uplink-watch.js';
 import { NetworkZonesController } from './zones/network-zones.controller.js';
 import { NetworkZonesService } from './zones/network-zones.service.js';
+import { PartialFailures } from './partial-failures.js';
 
 export const networkDriversProvider = {
   provide: NetworkDriversOf.token,
@@ -119,6 +120,7 @@ export const networkDriversProvider = {
     NetworkForwardsService,
     PeerReconcilers,
     NetworkAvailability,
+    PartialFailures,
     NetworkIntegrationsService,
     DnsServer,
     ForwardingWatch,

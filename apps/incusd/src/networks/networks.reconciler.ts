@@ -18,6 +18,7 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-
 import { NetworkMaker } from './network-maker.js';
 import { NetworksHere } from './networks-here.js';
 import { NetworkTurns } from './network-turns.js';
+import { PartialFailures } from './partial-failures.js';
 
 /** As the contract: what is not up is tried again this often. */
 const RETRY_MS = 60_000;
@@ -72,6 +73,7 @@ export class NetworksReconciler {
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
     @Inject(NetworksHere) private readonly here: NetworksHere,
+    @Inject(PartialFailures) private readonly partial: PartialFailures,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
@@ -132,6 +134,7 @@ export class NetworksReconciler {
     if (isAnother) {
       this.here.rekey(this.ofMember());
       this.availability.forgetAll();
+      this.partial.keepOnly(new Set());
     }
     this.isHeld = false;
     await this.reconcile();
@@ -153,7 +156,8 @@ export class NetworksReconciler {
     const deleted = this.here.all.filter((one) => !known.has(one.id));
     for (const network of deleted) await this.takeAway(network);
     this.failures.keepOnly([...own, ...deleted].map(objectOf));
-    const failures = [...ofSets, ...this.failures.all];
+    this.partial.keepOnly(known);
+    const failures = [...ofSets, ...this.failures.all, ...own.flatMap((network) => this.partial.of(network))];
     if (failures.length > 0 || this.availability.unavailable.size > 0) this.tryAgainLater();
     return failures;
   }
@@ -234,7 +238,7 @@ export class NetworksReconciler {
 
   private async makeHere(network: NetworkRecord): Promise<void> {
     await this.maker.make(network);
-    this.availability.setAvailable(network.id);
+    if (this.partial.of(network).length === 0) this.availability.setAvailable(network.id);
     if (stateHere(network, this.member()) === 'created') return;
     await this.store.transaction(async (tx) => {
       if (findNetworkById(tx, this.member(), network.id) === undefined) return;

@@ -2,6 +2,7 @@ import { copyFileSync, existsSync, renameSync, rmSync } from 'node:fs';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import Database from 'better-sqlite3';
 import { certificateIn, type ExportedCertificate, forgetCertificate } from './exported-certificate.js';
+import { detachOvn, type ExportedOvn, ovnIn } from './exported-ovn.js';
 
 /** A member as an exported database has it. */
 export interface ExportedMember {
@@ -25,6 +26,8 @@ export interface ExportedDatabase {
   readonly certificate: ExportedCertificate;
   /** The ID of the cluster that it was exported from. Empty: it was converted from a different program's database. */
   readonly cluster: string;
+  /** Undefined: it does not use OVN. */
+  readonly ovn: ExportedOvn | undefined;
 }
 
 /** @throws Fault `not-found`, `invalid`: it is no exported database. */
@@ -43,7 +46,7 @@ export function readExported(path: string): ExportedDatabase {
         'SELECT n.id, n.name, n.address, i.fingerprint, i.member, i.raft_address AS raftAddress FROM nodes n LEFT JOIN nodes_identities i ON i.node_id = n.id ORDER BY n.id',
       )
       .all() as ExportedRow[];
-    return { ...replica, members: members.map(exportedMember), certificate: certificateIn(database) };
+    return { ...replica, members: members.map(exportedMember), certificate: certificateIn(database), ovn: ovnIn(database) };
   } catch (error) {
     if (error instanceof Fault) throw error;
     throw new Fault('invalid', `${path} is no exported database: ${messageOf(error)}`, {}, { cause: error });
@@ -81,7 +84,13 @@ export interface RestoredMember {
  * @param cluster The new log's.
  * @param self Undefined: a server in no cluster.
  */
-export function restoreReplica(from: string, to: string, cluster: string, self: RestoredMember | undefined): void {
+export function restoreReplica(
+  from: string,
+  to: string,
+  cluster: string,
+  self: RestoredMember | undefined,
+  { isDetachedFromOvn = false } = {},
+): void {
   const building = `${to}.restored`;
   rmSync(building, { force: true });
   copyFileSync(from, building);
@@ -91,6 +100,7 @@ export function restoreReplica(from: string, to: string, cluster: string, self: 
       database.prepare('UPDATE replica SET cluster = ?').run(cluster);
       database.prepare('DELETE FROM certificates WHERE type = 2').run();
       database.prepare('DELETE FROM nodes_identities').run();
+      if (isDetachedFromOvn) detachOvn(database);
       if (self === undefined) return forgetCertificate(database);
       const { nodeId, member, raftAddress, fingerprint, certificate } = self;
       database

@@ -108,9 +108,9 @@ export interface NetworkDriver {
   fill(name: string, config: Readonly<Record<string, string>>, taken?: readonly string[]): Promise<Readonly<Record<string, string>>>;
   /** For update: replaces `auto` only. A key that was unset stays so. */
   resolveAuto(name: string, config: Readonly<Record<string, string>>, taken?: readonly string[]): Promise<Readonly<Record<string, string>>>;
-  /** Makes the host match the spec, from whatever it is now: create, update and start are one. */
+  /** Makes the host match the spec, from whatever it is now: create, update and start are one. @throws Fault, PartlyApplied */
   converge(network: NetworkSpec, reservations: readonly NicReservation[]): Promise<void>;
-  /** Replaces what the firewall does for the network, all at once, and touches nothing else of it. */
+  /** Replaces what the firewall does for the network, all at once, and touches nothing else of it. @throws Fault, PartlyApplied */
   applyRules(network: NetworkSpec, reservations: readonly NicReservation[]): Promise<void>;
   /**
    * As {@link applyRules}, when nothing but access lists of {@link OverlaySpec} has changed.

@@ -33,6 +33,7 @@ import { routerMac } from './ovn/router-mac.js';
 import { givenNetwork, type StoredNetwork } from './ovn/stored-network.js';
 import { connectUplink, disconnectUplinks } from './ovn/uplink-links.js';
 import { canonicalConfig } from './canonical-values.js';
+import { type FailedPart, PartlyApplied } from './partly-applied.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -118,10 +119,10 @@ export class OvnDriver implements NetworkDriver {
       const external = await this.externalOf(spec);
       const isCommitted = isDeepStrictEqual({ ...stored.spec()?.config }, { ...spec.config });
       if (!isCommitted) this.check(spec, stored);
-      const [failure] = isCommitted ? await this.apply(spec, stored, external) : [];
+      const failed = isCommitted ? await this.apply(spec, stored, external) : [];
       await this.connectExternal(spec, external);
       if (isCommitted) await this.dropUplinks();
-      if (failure !== undefined) throw failure;
+      if (failed.length > 0) throw new PartlyApplied(failed);
     } catch (error) {
       // The caller forgets a new network that failed: its rows and its way to the uplink have to be swept.
       this.options.onForeignChange?.();
@@ -130,12 +131,12 @@ export class OvnDriver implements NetworkDriver {
   }
 
   async applyRules(spec: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
-    const [failure] = await this.apply(spec, this.stored(spec, reservations), await this.externalOf(spec));
-    if (failure !== undefined) throw failure;
+    const failed = await this.apply(spec, this.stored(spec, reservations), await this.externalOf(spec));
+    if (failed.length > 0) throw new PartlyApplied(failed);
   }
 
-  /** @returns Failures of single NICs and links. They do not keep the rest of the network from being written. */
-  private async apply(given: NetworkSpec, stored: StoredNetwork, external: readonly ExternalInterface[]): Promise<Fault[]> {
+  /** @returns The links that failed, and the first NIC without an address. They do not keep the rest of the network from being written. */
+  private async apply(given: NetworkSpec, stored: StoredNetwork, external: readonly ExternalInterface[]): Promise<FailedPart[]> {
     const here = { member: this.options.memberId(), name: (await this.openVSwitch.chassis()).name };
     const { links, failures } = await this.transits.linksOf(given);
     let unaddressed: readonly NicReservation[] = [];
@@ -155,7 +156,7 @@ export class OvnDriver implements NetworkDriver {
         });
       },
     });
-    return [...unaddressed.map(noAddressFor), ...failures];
+    return [...unaddressed.slice(0, 1).map((nic) => ({ fault: noAddressFor(nic) })), ...failures];
   }
 
   /** @throws Fault if a NIC would lose its address, or a row clashes with a foreign one */

@@ -157,10 +157,11 @@ export class OvsdbConnection {
     this.end(new Error('the connection was closed'));
   }
 
-  /** @throws {@link ServerNotReady} */
+  /** @throws {@link ServerNotReady}, or Error if the server lacks the database */
   private async readStatus(isLastRound: boolean): Promise<void> {
     const { status } = this;
     await this.call('monitor', STATUS_REQUEST, (initial) => status.update(initial as StatusUpdate));
+    status.requireDatabase();
     if (status.isCutOff) throw new ServerNotReady(CUT_OFF);
     // A leader that stays behind for longer than an election takes is no deposed one.
     if (isLastRound && status.role === 'leader') status.acceptAsNewest();

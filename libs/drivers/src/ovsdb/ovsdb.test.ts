@@ -251,6 +251,20 @@ test('a transaction is planned again on the new leader when the old one steps do
   replica.close();
 });
 
+test.each([undefined, 'db'])('a server that has left its cluster is not chosen for database %s', async (database) => {
+  const { first, remote } = await cluster();
+  const before = await OvsdbConnection.connect(remote, database);
+  const closed = new Promise<void>((resolve) => (before.onClose = resolve));
+  first.status = { name: '_Server', model: 'standalone', connected: true, leader: true };
+  first.notify('update', ['status', { Database: { u: { old: {} } } }]);
+  await closed;
+  expect(before.canFailOver).toBe(true);
+  const after = await OvsdbConnection.connect(remote, database);
+  expect(await after.transact('db', [])).toEqual([{ count: 2 }]);
+  after.close();
+  await expect(OvsdbConnection.connect({ addresses: first.address }, database)).rejects.toThrow('the server has no database');
+});
+
 test('an idle connection ends when its server leaves echoes unanswered', async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
   const { first, remote } = await cluster();

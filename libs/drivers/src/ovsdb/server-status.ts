@@ -20,10 +20,17 @@ export class ServerStatus {
 
   update({ Database: changes = {} }: StatusUpdate): void {
     for (const [uuid, { new: row }] of Object.entries(changes)) {
-      if (row === undefined) this.rows.delete(uuid);
-      else if (this.database === undefined || row['name'] === this.database) this.rows.set(uuid, row);
+      const known = this.rows.get(uuid);
+      // A server that leaves its cluster drops the row. Its last role still says whether a different server can resume the work.
+      if (row === undefined && known !== undefined) this.rows.set(uuid, { ...known, connected: false });
+      else if (row !== undefined && this.counts(row)) this.rows.set(uuid, row);
     }
     for (const { cluster, index } of this.positions) newest.set(cluster, Math.max(index, newest.get(cluster) ?? 0));
+  }
+
+  /** @throws Error if the server lacks the database, as it does after it left its cluster */
+  requireDatabase(): void {
+    if (this.rows.size === 0) throw new Error(`the server has no database${this.database === undefined ? '' : ` "${this.database}"`}`);
   }
 
   /** A relay counts as a follower. */
@@ -45,6 +52,10 @@ export class ServerStatus {
   /** For a cluster that was restored from older files: its log starts again from this server's index. */
   acceptAsNewest(): void {
     for (const { cluster, index } of this.positions) newest.set(cluster, index);
+  }
+
+  private counts({ name }: OvsdbRow): boolean {
+    return this.database === undefined ? name !== '_Server' : name === this.database;
   }
 
   private get positions(): { readonly cluster: string; readonly index: number }[] {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/go-text.js';
-import { faultFrom, messageOf } from '@incus/base/fault.js';
+import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
@@ -14,6 +14,7 @@ import { NetworkMaker } from '../network-maker.js';
 import { NetworkTurns } from '../network-turns.js';
 import { NetworksHere } from '../networks-here.js';
 import { NetworksReconciler } from '../networks.reconciler.js';
+import { PartialFailures } from '../partial-failures.js';
 import { OvnSettings } from './ovn-settings.js';
 
 /** Changes of others come in groups, and what other members do is followed by their change of our database. */
@@ -33,6 +34,10 @@ export class OverlayReconciler {
   /** When the planned comparison runs at the latest. */
   private dueMs: number | undefined;
   private retryMs = SETTLE_MS;
+  /** A comparison runs or waits for its turn. There is never a second one, because requests wait in the same queue. */
+  private isBusy = false;
+  /** Something changed after the running comparison began. */
+  private isDirty = false;
   private unwatch: (() => void) | undefined;
   private isStopped = false;
 
@@ -46,6 +51,7 @@ export class OverlayReconciler {
     @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
     @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
     @Inject(NetworksHere) private readonly here: NetworksHere,
+    @Inject(PartialFailures) private readonly partial: PartialFailures,
     @Log private readonly log: Log,
   ) {}
 
@@ -71,7 +77,8 @@ export class OverlayReconciler {
   }
 
   private lookIn(delayMs: number): void {
-    if (this.isStopped) return;
+    this.isDirty = true;
+    if (this.isStopped || this.isBusy) return;
     clearTimeout(this.timer);
     this.dueMs ??= performance.now() + DELAY_MAX_MS;
     this.timer = setTimeout(() => void this.compare(), Math.max(0, Math.min(delayMs, this.dueMs - performance.now())));
@@ -80,14 +87,18 @@ export class OverlayReconciler {
 
   private async compare(): Promise<void> {
     this.dueMs = undefined;
+    this.isBusy = true;
     const failures = await this.turns.take(() => this.repair()).catch((error: unknown) => [error]);
+    this.isBusy = false;
     for (const error of failures) this.log.error({ err: error }, 'could not compare networks with OVN; retrying');
     if (failures.length > 0) this.lookIn(this.retryMs);
+    else if (this.isDirty) this.lookIn(SETTLE_MS);
     this.retryMs = failures.length > 0 ? Math.min(2 * this.retryMs, RETRY_MAX_MS) : SETTLE_MS;
   }
 
   /** @returns Failures of single networks, which do not stop the others. @throws Fault if OVN or the database does not answer */
   private async repair(): Promise<unknown[]> {
+    this.isDirty = false;
     const { driver } = this;
     if (this.networks.isAtRest || driver === undefined) return [];
     const read = async (): Promise<NetworkRecord[]> =>
@@ -97,6 +108,8 @@ export class OverlayReconciler {
     for (const network of (await read()).filter((one) => isHere(one, this.member()))) {
       try {
         await this.maker.make(network);
+        const reasons = this.partial.of(network).map(({ reason }) => reason);
+        if (reasons.length > 0) throw new Fault('internal', reasons.join('; '));
         this.availability.setAvailable(network.id);
       } catch (error) {
         this.availability.setUnavailable(network.id, messageOf(error));

@@ -3,6 +3,7 @@ import { conflict, Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/go-text.js';
 import { mapEntries, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
 import type { NetworkSpec } from '../driver.js';
+import type { FailedPart } from '../partly-applied.js';
 import type { Northbound } from './northbound.js';
 import { ovnNames } from './ovn-names.js';
 import type { OvnTransit, TransitLink } from './ovn-network.js';
@@ -53,9 +54,9 @@ export class OvnTransits {
   }
 
   /** As they are, or as the other deployments will have them. A link that fails is left out, so that the network works without it. */
-  async linksOf({ id, overlay }: NetworkSpec): Promise<{ readonly links: TransitLink[]; readonly failures: Fault[] }> {
+  async linksOf({ id, overlay }: NetworkSpec): Promise<{ readonly links: TransitLink[]; readonly failures: FailedPart[] }> {
     const links: TransitLink[] = [];
-    const failures: Fault[] = [];
+    const failures: FailedPart[] = [];
     const transits = overlay?.transits ?? [];
     this.gateways.follow(
       id,
@@ -67,7 +68,7 @@ export class OvnTransits {
         const place = this.present(id, transit.name) ?? (await joinTransit(transit, this.zone));
         links.push({ ...place, gateways: await this.gatewaysNow(transit, place.gateways), name: transit.name, zone: this.zone });
       } catch (error) {
-        failures.push(faultFrom(`Failed to connect to transit switch ${quote(transit.name)}`, error));
+        failures.push({ transit: transit.name, fault: faultFrom(`Failed to connect to transit switch ${quote(transit.name)}`, error) });
       }
     }
     return { links, failures };

@@ -1,0 +1,44 @@
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { OverlayReconciler } from './overlay.reconciler.js';
+
+afterEach(() => void jest.useRealTimers());
+
+/** A reconciler without networks. Each of its turns lasts until the test ends it. */
+function started() {
+  jest.useFakeTimers();
+  const settings = { onForeignChange: (): void => undefined };
+  const turns: ((failures: unknown[]) => void)[] = [];
+  const take = (work: () => Promise<unknown>) => work().then(() => new Promise((resolve) => turns.push(resolve)));
+  const store = { watch: () => () => undefined, readNow: () => [] };
+  const parts = [store, new Map(), () => 'none', settings, { take }, {}, { isAtRest: true }, {}, {}, {}, { error: () => undefined }];
+  new OverlayReconciler(...(parts as unknown as ConstructorParameters<typeof OverlayReconciler>)).start();
+  const changeAndWait = async (): Promise<void> => {
+    settings.onForeignChange();
+    await jest.advanceTimersByTimeAsync(1_000);
+  };
+  return { turns, changeAndWait };
+}
+
+test('any number of changes during a comparison cause one more comparison after it', async () => {
+  const { turns, changeAndWait } = started();
+  for (let count = 0; count < 20; count++) await changeAndWait();
+  expect(turns).toHaveLength(1);
+  for (const at of [0, 1]) {
+    turns[at]?.([]);
+    await jest.advanceTimersByTimeAsync(60_000);
+    expect(turns).toHaveLength(2);
+  }
+});
+
+test('changes during a failing comparison do not shorten the back-off', async () => {
+  const { turns, changeAndWait } = started();
+  await changeAndWait();
+  for (const [at, pauseMs] of [1_000, 2_000, 4_000].entries()) {
+    await changeAndWait();
+    turns[at]?.([new Error('failed')]);
+    await jest.advanceTimersByTimeAsync(pauseMs - 1);
+    expect(turns).toHaveLength(at + 1);
+    await jest.advanceTimersByTimeAsync(1);
+    expect(turns).toHaveLength(at + 2);
+  }
+});
