@@ -249,7 +249,7 @@ export const CONTENT_CASES: readonly Case[] = [
     kinds: ['btrfs'],
     run: async (bed) => {
       const [own, other] = [await bed.custom('default_own'), await bed.custom('default_other')];
-      const forged = `x\nID 99999 gen 1 parent ${await rootId(bed.pathOf(own))} top level 5 uuid - path link`;
+      const forged = `x\nID 99999 gen 1 parent ${await rootId(bed.pathOf(own))} top level 5 path link`;
       await mkdir(bed.pathOf(own, forged));
       ask('btrfs', 'subvolume', 'create', bed.pathOf(own, `${forged}/${other.diskName}`));
       await symlink('..', bed.pathOf(own, 'link'));

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { PlannedChange, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import { Bed, never, refOf } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { ask } from './key-cases.js';
@@ -14,6 +15,7 @@ export const FOREIGN_CASES: readonly Case[] = [
   { name: 'foreign: a snapshot without a row stays', run: unknownSnapshots },
   { name: "foreign: files in the pool's directory stay", run: poolEntries },
   { name: "foreign: the operator's subvolumes stay, and a container's go with it", kinds: ['btrfs'], run: subvolumes },
+  { name: 'foreign: a subvolume name or a backup cannot block a removal', kinds: ['btrfs'], run: forgedSubvolumes },
   { name: 'foreign: LVM snapshots stay', kinds: ['lvm', 'lvm-thick'], run: lvmSnapshots },
 ];
 
@@ -129,6 +131,34 @@ async function subvolumes(bed: Bed): Promise<void> {
     assert.equal(await readFile(join(outside, volume === container ? 'rootfs/note' : 'note'), 'utf8'), 'new');
     shell(`btrfs subvolume delete ${outside}`);
   }
+}
+
+async function forgedSubvolumes(bed: Bed): Promise<void> {
+  assert.ok(isStreaming(bed.driver));
+  const [forger, victim] = [await bed.launch('forger'), await bed.launch('victim')];
+  const [root, layer] = [bed.pathOf(victim), bed.pathOf(victim, 'rootfs/layer')];
+  shell(`btrfs subvolume create ${layer}; echo kept >${layer}/file`);
+  const [id, layerId] = [root, layer].map((path) => ask('btrfs', 'inspect-internal', 'rootid', path));
+  for (const name of ['missing', 'rootfs', 'rootfs/layer', 'rootfs/bin']) {
+    const path = bed.pathOf(forger, `rootfs/${name.length}\nID ${layerId} gen 1 parent ${id} top level ${id} path ${name}`);
+    await mkdir(dirname(path), { recursive: true });
+    ask('btrfs', 'subvolume', 'create', path);
+  }
+  for (const volume of [forger, victim]) await check(bed, volume, 'move');
+  const request = { snapshots: [], folder: await mkdtemp(join(bed.place.folder, 'streams-')), signal: never };
+  const copy = { ...victim, diskName: 'copy' };
+  await bed.driver.sendVolume(bed.pool, victim, { ...request, extraFiles: {} });
+  await bed.driver.receiveVolume(bed.pool, copy, request);
+  assert.equal(await readFile(bed.pathOf(copy, 'rootfs/layer/file'), 'utf8'), 'kept\n');
+
+  const stray = bed.pathOf(victim, 'stray');
+  ask('btrfs', 'subvolume', 'create', stray);
+  await rm(request.folder, { recursive: true });
+  await bed.driver.sendVolume(bed.pool, victim, { ...request, extraFiles: {} });
+  await assert.rejects(bed.driver.receiveVolume(bed.pool, { ...victim, diskName: 'refused' }, request), /"\/stray" is outside/);
+  await rm(request.folder, { recursive: true });
+  ask('btrfs', 'subvolume', 'delete', stray);
+  await bed.removeVolume(victim);
 }
 
 async function lvmSnapshots(bed: Bed): Promise<void> {

@@ -13,6 +13,7 @@ import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
 import { KEY_CASES } from './key-cases.js';
 import { OWNERSHIP_CASES } from './ownership-cases.js';
 import { STREAM_CASES } from './stream-cases.js';
+import { TENANT_ZFS_CASES } from './tenant-zfs-cases.js';
 
 /**
  * The suite as a program: `main suite '{"kinds": [...], "match": "", "sidecar": ..., "image": ...}'` writes a line of JSON for each case.
@@ -62,7 +63,16 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
     // All cases share a pool, which takes longer to make than most of them need.
     let bed = await Bed.make(kind, place);
     let count = 1;
-    const groups = [OWNERSHIP_CASES, FOREIGN_CASES, FOREIGN_ZFS_CASES, DAMAGE_CASES, KEY_CASES, STREAM_CASES, CONTENT_CASES];
+    const groups = [
+      OWNERSHIP_CASES,
+      FOREIGN_CASES,
+      FOREIGN_ZFS_CASES,
+      TENANT_ZFS_CASES,
+      DAMAGE_CASES,
+      KEY_CASES,
+      STREAM_CASES,
+      CONTENT_CASES,
+    ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
     const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
     for (const one of cases.filter((candidate) => new RegExp(match).test(candidate.name))) {

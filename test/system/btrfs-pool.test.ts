@@ -258,7 +258,7 @@ onBtrfs('the btrfs driver', () => {
       await launch(c1);
       await nest();
       await makeSubvolume(inPool('containers/c1/rootfs/with space'));
-      await makeSubvolume(inPool('containers/c1/rootfs/x\nID 5 gen 1 parent 256 top level 5 uuid u path ..'));
+      await makeSubvolume(inPool('containers/c1/rootfs/x\nID 5 gen 1 parent 256 top level 5 path ..'));
       await driver.createVolume(pool, { ...c1, diskName: 'c2' }, never);
       await driver.deleteVolume(pool, c1);
       await driver.deleteVolume(pool, c1);

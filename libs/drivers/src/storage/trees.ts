@@ -66,7 +66,7 @@ export interface Trees {
   foreignObjects?(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]>;
   /** Describes a snapshot that the database does not know. Empty when it is gone already. Default: a plain directory. */
   asForeign?(path: string): Promise<ForeignObject[]>;
-  /** Gives a tree the settings that the operator made on the tree that it is about to replace. */
+  /** Gives a tree the settings that the operator made on the tree that it is about to replace. @throws Fault `conflict` if it cannot */
   carrySettings?(former: string, path: string): Promise<void>;
   /**
    * The path no longer exists when this resolves. Nothing happens when it does not exist.

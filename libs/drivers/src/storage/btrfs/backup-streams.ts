@@ -7,6 +7,7 @@ import type { ContentCheck } from '../content-check.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../driver.js';
 import { writingOnlyIn } from '../transport/enclosure.js';
 import type { Command } from '../transport/stream-programs.js';
+import { isDisk } from '../volume-content.js';
 import type { ReceiveRequest, SendRequest, StreamFile } from '../volume-streams.js';
 import { closeVolume, snapshotPath, snapshotsPath, stagingPath, TRASH, volumePath } from '../volume-layout.js';
 import { headerYaml, parseHeader, streamFileName, type StreamedSubvolume } from './stream-header.js';
@@ -159,12 +160,19 @@ async function readHeader(volume: VolumeSpec, { folder, snapshots }: ReceiveRequ
   return header;
 }
 
-/** @throws Fault `invalid` unless the volume and each snapshot begin with themselves: what is nested finds its place in them */
+/** @throws Fault `invalid` unless the volume and each snapshot begin with themselves, and nested subvolumes are where a guest can write */
 export function requireRoots(volume: VolumeSpec, snapshots: readonly string[], header: readonly StreamedSubvolume[]): void {
   for (const snapshot of [...snapshots, '']) {
     if (header.find((one) => one.snapshot === snapshot)?.path !== '/')
       throw invalid(`Could not find ${JSON.stringify(`backup/${streamFileName(volume.type, { snapshot, path: '/' })}`)}`);
   }
+  // Any other one would count as the operator's, and block the removal of the volume.
+  const isOfGuest = (path: string): boolean => !isDisk(volume) && (volume.type === 'custom' || path.split('/')[1] === 'rootfs');
+  const stray = header.find(({ path }) => path !== '/' && !isOfGuest(path));
+  if (stray !== undefined)
+    throw invalid(
+      `The btrfs subvolume ${JSON.stringify(stray.path)} is outside the files of the guest. Delete it at the source, and try again`,
+    );
 }
 
 /** @returns the finished trees, writable, by the name of the snapshot. */

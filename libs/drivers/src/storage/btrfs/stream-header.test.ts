@@ -31,8 +31,7 @@ describe('the header of streams', () => {
 });
 
 describe('nested subvolumes in a list', () => {
-  const line = (id: number, parent: number, path: string): string =>
-    `ID ${id} gen 7 parent ${parent} top level ${parent} uuid u${id} path ${path}`;
+  const line = (id: number, parent: number, path: string): string => `ID ${id} gen 7 parent ${parent} top level ${parent} path ${path}`;
 
   test('are those below, outer ones first, whatever the order of the list', () => {
     const listed = [
@@ -42,16 +41,15 @@ describe('nested subvolumes in a list', () => {
       line(260, 5, 'containers/c2'),
       line(261, 260, 'x'),
     ];
-    expect(descendants(listed.join('\n'), '256')).toEqual([
-      { path: 'a', uuid: 'u259' },
-      { path: 'a/d/b c', uuid: 'u258' },
-    ]);
+    expect(descendants(listed.join('\n'), '256')).toEqual(['a', 'a/d/b c']);
     expect(descendants('', '256')).toEqual([]);
   });
 
   test('that a container named like a line of the list lead nowhere', () => {
-    expect(descendants(line(257, 256, `x\n${line(9, 256, '../c2')}\n${line(10, 256, '/etc')}`), '256')).toEqual([
-      { path: 'x', uuid: 'u257' },
-    ]);
+    expect(descendants(line(257, 256, `x\n${line(9, 256, '../c2')}\n${line(10, 256, '/etc')}`), '256')).toEqual(['x']);
+  });
+
+  test('are not hidden by a forged line with the same ID', () => {
+    expect(descendants(`${line(257, 256, 'forged')}\n${line(257, 256, 'real')}`, '256')).toContain('real');
   });
 });

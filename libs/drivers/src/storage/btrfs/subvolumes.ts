@@ -55,11 +55,55 @@ export async function hasNested(path: string): Promise<boolean> {
 export async function nestedSubvolumes(path: string): Promise<Nested[]> {
   if (!(await hasNested(path))) return [];
   // Listed from the subvolume itself, paths of what lies below it are relative to it.
-  const [id, listed] = await Promise.all([rootId(path), list(path, '-p', '-q', '-u')]);
-  // A name with a newline can forge a line whose path leads through a link to another volume.
-  const nested: Nested[] = [];
-  for (const one of descendants(listed, id)) if (await hasPlainParents(path, one.path)) nested.push(one);
+  const [outer, listed] = await Promise.all([identityOf(path), list(path, '-p')]);
+  const [nested, parents]: [Nested[], Set<string>] = [[], new Set([outer.id])];
+  // A name with a newline can forge a line, in the list of every volume of the pool. So only the subvolume itself is believed.
+  for (const candidate of descendants(listed, outer.id)) {
+    const found = await identityAt(path, candidate);
+    if (found === undefined || !parents.has(found.parentId)) continue;
+    parents.add(found.id);
+    nested.push({ path: candidate, uuid: found.uuid, ...(found.parentUuid === outer.uuid ? { isSnapshotOfOuter: true } : {}) });
+  }
   return nested;
+}
+
+interface Identity {
+  readonly id: string;
+  readonly uuid: string;
+  /** Of the subvolume that contains it. */
+  readonly parentId: string;
+  /** Of the subvolume that it is a snapshot of; `-` for none. */
+  readonly parentUuid: string;
+}
+
+async function identityOf(path: string): Promise<Identity> {
+  const shown = await runOk(['btrfs', 'subvolume', 'show', path]);
+  const field = (name: string): string => {
+    const value = new RegExp(`\\n\\t${name}:\\s+(\\S+)`).exec(shown)?.[1];
+    if (value === undefined) throw new Fault('internal', `btrfs did not show the ${name} of subvolume "${path}"`);
+    return value;
+  };
+  return { id: field('Subvolume ID'), uuid: field('UUID'), parentId: field('Parent ID'), parentUuid: field('Parent UUID') };
+}
+
+/** Undefined unless `path` leads from `root` to a subvolume, and through no link. */
+async function identityAt(root: string, path: string): Promise<Identity | undefined> {
+  const isThere = async (): Promise<boolean> => {
+    try {
+      return (await hasPlainParents(root, path)) && isSubvolume(join(root, path));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENAMETOOLONG') return false;
+      throw error;
+    }
+  };
+  if (!(await isThere())) return undefined;
+  try {
+    return await identityOf(join(root, path));
+  } catch (error) {
+    // A running container may have deleted it.
+    if (await isThere()) throw error;
+    return undefined;
+  }
 }
 
 /** Whether `root` and everything between it and `path` are directories, and no links. */
@@ -75,35 +119,23 @@ async function hasPlainParents(root: string, path: string): Promise<boolean> {
 const list = (path: string, ...options: string[]): Promise<string> => runOk(['btrfs', 'subvolume', 'list', ...options, path]);
 
 /**
- * The subvolumes below one in a list made with `-p -q -u`. Containers choose the names, so a name may hold a newline and what
- * looks like another line: a path that leads out of the subvolume is dropped here, and whoever uses the others looks first.
+ * The paths of the subvolumes below one in a list made with `-p`, outer ones first. Containers choose the names, so a name may hold a
+ * newline and a forged line. Such a line hides no real one, and a path that leads out of the subvolume is dropped. The caller checks the rest.
  */
-export function descendants(listed: string, id: string): Nested[] {
-  const below = new Set([id]);
-  const found: Nested[] = [];
-  const lines = listed.split('\n').flatMap((line) => {
-    const match = /^ID (\d+) gen \d+ parent (\d+) top level \d+ (?:parent_uuid (\S+) +)?uuid (\S+) path (.+)$/.exec(line);
-    return match === null
-      ? []
-      : [{ id: match[1] ?? '', parent: match[2] ?? '', source: match[3], uuid: match[4] ?? '', path: match[5] ?? '' }];
-  });
-  const outer = lines.find((line) => line.id === id)?.uuid;
-  // A subvolume may be moved into a younger one, so that parents need not come first.
-  for (let more = true; more; ) {
-    more = false;
-    for (const line of lines) {
-      if (!below.has(line.parent) || below.has(line.id)) continue;
-      below.add(line.id);
-      more = true;
-      if (line.path.split('/').every((part) => part !== '' && part !== '.' && part !== '..'))
-        found.push({
-          path: line.path,
-          uuid: line.uuid,
-          ...(outer !== undefined && line.source === outer ? { isSnapshotOfOuter: true } : {}),
-        });
-    }
+export function descendants(listed: string, id: string): string[] {
+  const children = new Map<string, { readonly own: string; readonly path: string }[]>();
+  for (const line of listed.split('\n')) {
+    const [, own = '', parent = '', path] = /^ID (\d+) gen \d+ parent (\d+) top level \d+ path (.+)$/.exec(line) ?? [];
+    if (!children.has(parent)) children.set(parent, []);
+    if (path !== undefined) children.get(parent)?.push({ own, path });
   }
-  return found.sort((a, b) => depth(a.path) - depth(b.path) || (a.path < b.path ? -1 : 1));
+  const [below, paths] = [new Set([id]), new Set<string>()];
+  for (const parent of below)
+    for (const { own, path } of children.get(parent) ?? []) {
+      below.add(own);
+      if (path.split('/').every((part) => part !== '' && part !== '.' && part !== '..')) paths.add(path);
+    }
+  return [...paths].sort((a, b) => depth(a) - depth(b) || (a < b ? -1 : 1));
 }
 
 const depth = (path: string): number => path.split('/').length;
@@ -123,7 +155,8 @@ export async function copySubvolume(source: string, target: string): Promise<voi
     if (to === undefined || !isSubvolume(from)) continue;
     await snapshotSubvolume(from, to);
     // A container that runs can put a link to somebody else's subvolume where its own was.
-    if ((await parentUuid(to)) !== uuid) throw new Fault('internal', 'A subvolume was replaced while it was being copied', { path });
+    if ((await identityOf(to)).parentUuid !== uuid)
+      throw new Fault('internal', 'A subvolume was replaced while it was being copied', { path });
     if (await isReadOnly(from)) readonly.push(to);
   }
   for (const path of readonly.reverse()) await setReadOnly(path, true);
@@ -144,10 +177,6 @@ export async function clearPlace(root: string, path: string): Promise<string | u
     if (code !== 'ENOENT') throw error;
   }
   return place;
-}
-
-async function parentUuid(path: string): Promise<string | undefined> {
-  return /^\s*Parent UUID:\s*(\S+)/m.exec(await runOk(['btrfs', 'subvolume', 'show', path]))?.[1];
 }
 
 /**

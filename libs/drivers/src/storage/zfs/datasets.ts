@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { join, relative, sep } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { run, runOk } from '../programs.js';
@@ -32,7 +32,7 @@ export const KEPT_SNAPSHOT = 'kept-';
 /** Says whether a ZFS volume holds a `filesystem` or is a disk. */
 export const CONTENT_TYPE = 'incus:content_type';
 
-/** With the value `keep`, objects of others are set aside, and are no reason to refuse a change. Datasets inherit it. */
+/** With the value `keep`, objects of others are set aside, and are no reason to refuse a change. Only the pool's dataset counts. */
 export const FOREIGN_POLICY = 'incus-ts:foreign';
 
 export const randomName = (): string => randomBytes(8).toString('hex');
@@ -79,8 +79,6 @@ export interface Dataset {
   readonly name: string;
   /** A block device, or a snapshot of one. */
   readonly isZvol: boolean;
-  /** See {@link CONTENT_TYPE}. */
-  readonly contentType: string;
   readonly isZoned: boolean;
   /** A snapshot keeps it when it is sent. */
   readonly guid: string;
@@ -92,26 +90,24 @@ export interface Dataset {
   readonly isHeld: boolean;
   /** Of a snapshot that ZFS destroys with its last clone or hold. */
   readonly isDoomed: boolean;
-  /** See {@link FOREIGN_POLICY}. */
-  readonly keepsForeign: boolean;
 }
 
 export const WITH_BOOKMARKS = 'all';
 
 /** Everything below a dataset, itself included: parents first, snapshots oldest first. Empty when there is none. */
 export async function listBelow(dataset: string, types = 'filesystem,volume,snapshot'): Promise<Dataset[]> {
-  const fields = `name,type,origin,clones,${CONTENT_TYPE},zoned,guid,createtxg,userrefs,defer_destroy,${FOREIGN_POLICY}`;
+  // No user properties: a container can put tabs and line breaks into those of a delegated dataset.
+  const fields = 'name,type,origin,clones,zoned,guid,createtxg,userrefs,defer_destroy';
   const { exitCode, stdout, stderr } = await run(['zfs', 'list', '-H', '-p', '-r', '-t', types, '-o', fields, '--', dataset]);
   if (exitCode !== 0 && /does not exist|no such pool/.test(stderr)) return [];
   if (exitCode !== 0) throw new Fault('internal', `Failed to list dataset "${dataset}": ${stderr.trim()}`);
   const rows = lines(stdout).map((line) => line.split('\t'));
   const zvols = new Set(rows.filter(([, type]) => type === 'volume').map(([name]) => name));
-  return rows.map(([name = '', , origin = '-', clones = '', contentType = '-', zoned, guid = '', txg, holds, doomed, policy]) => {
+  return rows.map(([name = '', , origin = '-', clones = '', zoned, guid = '', txg, holds, doomed]) => {
     const isZvol = zvols.has(name.split('@')[0]);
     return {
       name,
       isZvol,
-      contentType,
       isZoned: zoned === 'on',
       guid,
       origin,
@@ -119,13 +115,25 @@ export async function listBelow(dataset: string, types = 'filesystem,volume,snap
       txg: Number(txg),
       isHeld: Number(holds) > 0,
       isDoomed: doomed === 'on',
-      keepsForeign: policy === 'keep',
     };
   });
 }
 
+/** The {@link CONTENT_TYPE} of the ZFS volumes among `found`, by name. Those below a delegated dataset are left out. */
+export async function contentTypesOf(found: readonly Dataset[]): Promise<Map<string, string>> {
+  const zoned = new Set(found.filter(({ isZoned }) => isZoned).map(({ name }) => name));
+  const names = found
+    .filter(({ name, isZvol }) => isZvol && name === datasetPart(name) && !zoned.has(dirname(name)))
+    .map(({ name }) => name);
+  const rows = names.length === 0 ? [] : lines(await zfs('get', '-H', '-o', 'name,value', CONTENT_TYPE, ...names));
+  return new Map(rows.map((row) => row.split('\t', 2) as [string, string]));
+}
+
 /** Whether a dataset is the disk of a guest. Other ZFS volumes hold a file system that the host mounts (`zfs.block_mode`). */
-export function isGuestDisk(pool: PoolSpec, { name, isZvol, contentType }: Pick<Dataset, 'name' | 'isZvol' | 'contentType'>): boolean {
+export function isGuestDisk(
+  pool: PoolSpec,
+  { name, isZvol, contentType }: Pick<Dataset, 'name' | 'isZvol'> & { readonly contentType: string },
+): boolean {
   if (!isZvol) return false;
   const [folder = '', volume = ''] = datasetPart(name)
     .slice(rootOf(pool).length + 1)

@@ -2,7 +2,9 @@ import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { getSystemErrorName, promisify } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
-import { datasetPart, labelPart, lines, listBelow, property, zfs } from './datasets.js';
+import type { PoolSpec } from '../driver.js';
+import { run } from '../programs.js';
+import { datasetPart, labelPart, lines, listBelow, property, rootOf, zfs } from './datasets.js';
 import { ownProperties } from './properties.js';
 
 /**
@@ -12,6 +14,16 @@ import { ownProperties } from './properties.js';
 
 export async function setZoned(datasets: readonly string[], isZoned: boolean): Promise<void> {
   if (datasets.length > 0) await zfs('set', '-u', `zoned=${isZoned ? 'on' : 'off'}`, ...datasets);
+}
+
+/** Whether a container can change a dataset, or once could. In a pool that is itself delegated, every dataset is zoned. */
+export const isDelegated = async (pool: PoolSpec, dataset: string): Promise<boolean> =>
+  (await property(dataset, 'zoned')) === 'on' && (await property(rootOf(pool), 'zoned')) !== 'on';
+
+/** Releases the holds on the snapshots at and below a dataset. Those with a line break or tab in their tag stay: no listing can name them. */
+export async function releaseHolds(dataset: string): Promise<void> {
+  for (const { name } of (await listBelow(dataset, 'snapshot')).filter(({ isHeld }) => isHeld))
+    for (const row of lines(await zfs('holds', '-H', name))) await run(['zfs', 'release', '--', row.split('\t')[1] ?? '', name]);
 }
 
 /** The delegated datasets at and below one. */

@@ -5,12 +5,12 @@ import { describeForeign, foreignIn } from './foreign-datasets.js';
 
 const pool: PoolSpec = { name: 'tank', driver: 'zfs', config: {}, path: '/pools/tank' };
 const WEB = 'tank/containers/web';
-const PLAIN = { isZvol: false, contentType: '-', isZoned: false, guid: '', origin: '-', clones: [] };
+const PLAIN = { isZvol: false, isZoned: false, guid: '', origin: '-', clones: [] };
 
 /** The dataset and what follows its name, oldest first. */
 const listing = (dataset: string, suffixes: readonly string[], keys: Readonly<Record<string, Partial<Dataset>>> = {}): Dataset[] =>
   ['', ...suffixes].map((suffix, txg) => ({
-    ...{ ...PLAIN, name: `${dataset}${suffix}`, txg, isHeld: false, isDoomed: false, keepsForeign: false },
+    ...{ ...PLAIN, name: `${dataset}${suffix}`, txg, isHeld: false, isDoomed: false },
     ...keys[suffix],
   }));
 const foreign = (listed: readonly Dataset[], since?: number): string[] =>

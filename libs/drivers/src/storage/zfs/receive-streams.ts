@@ -11,7 +11,8 @@ import { limitTo } from '../tree.driver.js';
 import type { TreeSnapshots } from '../tree-snapshots.js';
 import { isDisk } from '../volume-content.js';
 import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../volume-layout.js';
-import { datasetPart, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
+import { datasetPart, firstOf, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
+import { dropKeyLocations } from './encryption.js';
 import { type Part, partsOf, type StreamId } from './send-streams.js';
 import { receiveCommand } from './transfer.js';
 import type { ZfsPool } from './zfs-back-end.js';
@@ -79,6 +80,7 @@ async function receivePart(
   const origin = base === undefined ? undefined : `${trees.find(placeOf(target))}@${snapshotName(base)}`;
   for (const [index, snapshot] of [...snapshots, ''].entries())
     await feed({ isDisk, snapshot }, receiveCommand(dataset, index === 0 ? origin : undefined));
+  if ((await firstOf(dataset)) !== undefined) await dropKeyLocations(dataset);
 }
 
 /** Leaves exactly the snapshots `kept` on a received dataset. @throws Fault `invalid` */

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path';
 import { type Command, pipeStream } from '../transport/stream-programs.js';
-import { CONTENT_TYPE, COPY_SNAPSHOT, datasetPart, labelPart, listBelow, SNAPSHOT, zfs } from './datasets.js';
+import { CONTENT_TYPE, COPY_SNAPSHOT, datasetPart, FOREIGN_POLICY, labelPart, listBelow, SNAPSHOT, zfs } from './datasets.js';
 
 export const sendCommand = (snapshot: string, base: string | undefined, flags: readonly string[] = []): Command => [
   ...(['zfs', 'send'] as const),
@@ -10,11 +10,17 @@ export const sendCommand = (snapshot: string, base: string | undefined, flags: r
 ];
 
 /** Properties in a stream that would act on the host. */
-const IGNORED = ['mountpoint', 'sharenfs', 'sharesmb', 'zoned', 'volmode', 'snapdev', CONTENT_TYPE].flatMap((key) => ['-x', key]);
+const IGNORED = ['mountpoint', 'sharenfs', 'sharesmb', 'zoned', 'volmode', 'snapdev', CONTENT_TYPE, FOREIGN_POLICY].flatMap((key) => [
+  '-x',
+  key,
+]);
 
-/** @param origin The stream is the difference to this snapshot, and `target` becomes its clone. */
+/**
+ * With `-h`, the holds in a stream are dropped: they would block the removal of the volume.
+ * @param origin The stream is the difference to this snapshot, and `target` becomes its clone.
+ */
 export const receiveCommand = (target: string, origin?: string): Command => [
-  ...(['zfs', 'receive', '-u', '-F'] as const),
+  ...(['zfs', 'receive', '-u', '-F', '-h'] as const),
   ...IGNORED,
   ...(origin === undefined ? [] : ['-o', `origin=${origin}`]),
   target,

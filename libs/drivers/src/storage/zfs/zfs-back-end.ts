@@ -32,6 +32,7 @@ import type { Copier } from '../tree-copy.js';
 import { requireUnchanged, type Rules, settingOf } from '../volume-config.js';
 import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt } from '../volume-layout.js';
 import {
+  contentTypesOf,
   COPY_SNAPSHOT,
   type Dataset,
   datasetPart,
@@ -171,7 +172,8 @@ export class ZfsBackEnd implements TreeBackEnd {
     makeFolders(pool);
     const files = new ZfsFiles(pool, this.copier, onProblem, (other) => mountedPools.get(other.path)?.files);
     const disks = new ZfsDisks(disksOf(pool), this.copier, onProblem);
-    const guestDisks = new Set(found.filter((dataset) => isGuestDisk(pool, dataset)));
+    const types = await contentTypesOf(found);
+    const guestDisks = new Set(found.filter((one) => isGuestDisk(pool, { ...one, contentType: types.get(datasetPart(one.name)) ?? '-' })));
     files.remember(found.filter((dataset) => !guestDisks.has(dataset)));
     // The name of a removed ZFS volume does not say what it was.
     disks.remember(found.filter((dataset) => guestDisks.has(dataset) || (dataset.isZvol && isBuried(pool, dataset.name))));

@@ -35,8 +35,8 @@ import {
   WITH_BOOKMARKS,
   zfs,
 } from './datasets.js';
-import { cloneChildren, renameZoned, setZoned } from './delegation.js';
-import { loadKey } from './encryption.js';
+import { cloneChildren, isDelegated, releaseHolds, renameZoned, setZoned } from './delegation.js';
+import { loadKey, requirePoolKey } from './encryption.js';
 import { describeForeign, foreignDataset, foreignIn, isOwnSnapshot } from './foreign-datasets.js';
 import { carryProperties } from './properties.js';
 import { transferDataset } from './transfer.js';
@@ -246,19 +246,22 @@ export class ZfsTrees implements FileTrees {
     if (setsAside) return [];
     const names = new Set(paths.map((path) => this.find(path)));
     const base = restored !== undefined && this.isCloned ? this.find(restored) : undefined;
+    // Before the snapshot is copied, so that no plaintext reaches the disk.
+    if (restored !== undefined) for (const name of names) await requirePoolKey(this.pool, name);
     const keeping = commandLine('zfs', 'set', `${FOREIGN_POLICY}=keep`, rootOf(this.pool));
     const objects: ForeignObject[] = [];
     for (const name of names) {
       const dataset = datasetPart(name);
       if (name !== dataset && names.has(dataset)) continue;
+      if (restored === undefined && (await this.isDelegated(dataset))) continue;
       const listed = await listBelow(dataset, WITH_BOOKMARKS);
       const since = listed.find((one) => one.name === base)?.txg ?? 0;
       const isAffected = (one: Dataset): boolean => one.txg > since && (name === dataset || labelPart(one.name) === labelPart(name));
       // The operator gave these a name of ours.
       const lookAlikes = listed.filter((one) => one.name.includes('@') && isAffected(one) && !one.isDoomed && this.lacksPlace(one.name));
       objects.push(...lookAlikes.map((one) => foreignDataset(one.name)));
-      if (listed[0]?.keepsForeign === true) continue;
       const found = foreignIn(this.pool, listed, since).filter((one) => name === dataset || isAffected(one));
+      if (found.length === 0 || (await this.keepsForeign())) continue;
       objects.push(...(await describeForeign(this.pool, listed, found)).map((one) => ({ ...one, keeping })));
     }
     return objects;
@@ -266,11 +269,34 @@ export class ZfsTrees implements FileTrees {
 
   async asForeign(path: string): Promise<ForeignObject[]> {
     const name = await firstOf(this.find(path));
-    return name === undefined ? [] : [foreignDataset(name)];
+    return name === undefined || (await this.isDelegated(datasetPart(name))) ? [] : [foreignDataset(name)];
   }
 
-  carrySettings(former: string, path: string): Promise<void> {
-    return carryProperties(this.find(former), this.find(path));
+  async carrySettings(former: string, path: string): Promise<void> {
+    const [before, dataset] = [this.find(former), this.find(path)];
+    await requirePoolKey(this.pool, before);
+    await carryProperties(before, dataset);
+    // A restored dataset takes over the snapshots and holds that the container has left.
+    if ((await this.isDelegated(before)) && (await property(dataset, 'type')) === 'filesystem') await this.delegate([dataset]);
+  }
+
+  private async isDelegated(dataset: string): Promise<boolean> {
+    return this.hasDelegated && (await firstOf(dataset)) !== undefined && isDelegated(this.pool, dataset);
+  }
+
+  private async keepsForeign(): Promise<boolean> {
+    return (await property(rootOf(this.pool), FOREIGN_POLICY)) === 'keep';
+  }
+
+  /**
+   * The objects that keep a dataset from being destroyed. The snapshots, bookmarks and holds of a delegated one are its content, and its
+   * holds are released here: otherwise a container could keep its space in use after it is deleted.
+   */
+  private async blockersOf(dataset: string, listed: readonly Dataset[]): Promise<Dataset[]> {
+    const foreign = foreignIn(this.pool, listed);
+    if (foreign.length === 0 || !(await this.isDelegated(dataset)) || (await this.keepsForeign())) return foreign;
+    await releaseHolds(dataset);
+    return (await listBelow(dataset, 'snapshot')).filter(({ isHeld }) => isHeld);
   }
 
   /** Whether copies within the pool are clones, and so a restored volume takes over the older snapshots. */
@@ -317,7 +343,7 @@ export class ZfsTrees implements FileTrees {
   /** Removes a dataset with its snapshots. One that has clones or foreign objects is set aside as long as those exist. */
   async destroy(dataset: string): Promise<void> {
     const listed = await listBelow(dataset, WITH_BOOKMARKS);
-    const foreign = foreignIn(this.pool, listed);
+    const foreign = await this.blockersOf(dataset, listed);
     if (foreign.length > 0) return this.bury(dataset, foreign);
     const result = listed.length === 0 ? undefined : await patiently(['zfs', 'destroy', '-r', dataset]);
     if (result?.includes('does not exist') === true) return;
@@ -354,8 +380,8 @@ export class ZfsTrees implements FileTrees {
     await this.rename(dataset, grave);
     await zfs('set', 'reservation=none', 'refreservation=none', grave);
     const snapshots = await listBelow(grave, 'snapshot');
-    // With no foreign objects found, the snapshots of children are those of a container.
-    const isOurs = (one: Dataset): boolean => isOwnSnapshot(this.pool, one) || (foreign.length === 0 && datasetPart(one.name) !== grave);
+    // With no foreign objects found, all other snapshots are those of a container.
+    const isOurs = (one: Dataset): boolean => isOwnSnapshot(this.pool, one) || foreign.length === 0;
     for (const { name } of snapshots.filter(isOurs)) await zfs('destroy', '-d', name);
     if (foreign.length > 0)
       this.onProblem(`ZFS dataset "${dataset}" was set aside as "${grave}"`, conflict(`It has foreign objects: ${namesOf(foreign)}`));
@@ -365,7 +391,7 @@ export class ZfsTrees implements FileTrees {
   async unearth(buried: string): Promise<void> {
     const below = await listBelow(buried, WITH_BOOKMARKS);
     if (below.length === 0 || below.some(({ clones }) => clones.some((clone) => !clone.startsWith(`${buried}/`)))) return;
-    if (foreignIn(this.pool, below).length === 0) await this.destroy(buried);
+    if ((await this.blockersOf(buried, below)).length === 0) await this.destroy(buried);
   }
 
   protected datasetOf(path: string): string {
