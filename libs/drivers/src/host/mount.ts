@@ -69,7 +69,9 @@ export async function unmountBelow(path: string): Promise<void> {
 
 /** Mounts a file system without starting a program for it; that one is left to say what is wrong. */
 export async function mountFileSystem(source: string, path: string, type: string): Promise<void> {
-  if (!(await libc().mount(source, path, type))) await runOk(['mount', '-t', type, '--', source, path]);
+  if (await libc().mount(source, path, type)) return;
+  // Without the helper program: mount.zfs skips a zoned dataset, and exits with 0.
+  await runOk(['mount', '--internal-only', '--no-canonicalize', '-t', type, '--', source, path]);
 }
 
 /** Takes off what is mounted at a path: at once where nobody is in the way, so that it is free when this resolves. */
