@@ -83,6 +83,10 @@ test('a set of addresses changes what a list allows, and leaves its rules alone'
   const before = rules();
   expect(set('add', 'reachable', `${net}.1`, 'fd42::/64').status).toBe(0);
   expect([reaches('a', `${net}.1`), rules()]).toEqual([true, before]);
+  // A reload of the host's firewall: the next change brings the set back with the rules.
+  execFileSync('nft', ['delete', 'table', 'inet', 'incus']);
+  ok('network', 'acl', 'rule', 'add', 'sets', 'egress', 'action=drop', 'protocol=udp');
+  expect(rules()).toContain('reachable');
   expect(set('delete', 'reachable').stderr).toContain('Cannot delete address set that is in use');
   ok('network', 'unset', bridge, 'security.acls');
   ok('network', 'acl', 'delete', 'sets');

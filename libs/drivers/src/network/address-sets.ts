@@ -1,4 +1,5 @@
 import { applyNft } from '../host/nft.js';
+import { run } from '../host/process.js';
 import { addressSetName } from './address-set-names.js';
 import { NFT_TABLE } from './nft-network.js';
 
@@ -30,6 +31,12 @@ export function addressSetsRuleset(table: SetTable, sets: readonly AddressSet[])
 }
 
 export const applyAddressSets = (table: SetTable, sets: readonly AddressSet[]): Promise<void> => applyNft(addressSetsRuleset(table, sets));
+
+/** Whether the firewall has a set. A reload of the host's firewall removes all of them. */
+export async function hasAddressSet(table: SetTable, name: string): Promise<boolean> {
+  const { exitCode } = await run(['nft', '--terse', 'list', 'set', table, NFT_TABLE, addressSetName(name, 4)]);
+  return exitCode === 0;
+}
 
 /** No rule may name them any more. */
 export const removeAddressSets = (table: SetTable, names: readonly string[]): Promise<void> =>

@@ -30,6 +30,10 @@ type TableUpdates = Readonly<Record<string, Readonly<Record<string, RowUpdate>>>
 
 const RETRIES = 50;
 const RETRY_MS = 100;
+/** A failure that took this long came from a silent server. */
+const SILENCE_MS = 4_000;
+/** After such a failure, callers wait this long for a new connection. The attempt continues without them. */
+const PATIENCE_MS = 2_000;
 
 /**
  * A copy of some tables of a database, kept current by the server.
@@ -39,6 +43,8 @@ const RETRY_MS = 100;
  */
 export class OvsdbReplica {
   private connection: Promise<OvsdbConnection> | undefined;
+  /** As `connection`, but fails early while the server is silent: networks take turns, and must not each wait for it. */
+  private awaited: Promise<OvsdbConnection> | undefined;
   /** Where it leads. */
   private place = '';
   private tables = new Map<string, Map<string, OvsdbRow>>();
@@ -50,6 +56,8 @@ export class OvsdbReplica {
   private defaults: ReadonlyMap<string, OvsdbRow> = new Map();
   /** Optional tables that this server lacks, with their messages. */
   private absent: ReadonlyMap<string, string> = new Map();
+  /** The last failure, while the server stays silent. */
+  private silence: Error | undefined;
   private readonly changes = new Set<() => void>();
 
   constructor(private readonly options: ReplicaOptions) {}
@@ -113,15 +121,27 @@ export class OvsdbReplica {
 
   private connected(): Promise<OvsdbConnection> {
     const place = JSON.stringify(this.options.remote());
-    if (this.connection !== undefined && this.place === place) return this.connection;
+    if (this.connection !== undefined && this.place === place) return this.awaited ?? this.connection;
     this.close();
+    if (this.place !== place) this.silence = undefined;
     this.place = place;
+    const startedMs = performance.now();
     const connection: Promise<OvsdbConnection> = this.connect(() => this.connection === connection);
     this.connection = connection;
-    connection.catch(() => {
-      if (this.connection === connection) this.connection = undefined;
-    });
-    return connection;
+    this.awaited = this.silence === undefined ? connection : within(connection, this.silence);
+    connection.then(
+      () => {
+        if (this.connection !== connection) return;
+        this.silence = undefined;
+        this.awaited = connection;
+      },
+      (error: Error) => {
+        if (this.connection !== connection) return;
+        this.connection = undefined;
+        this.silence = performance.now() - startedMs >= SILENCE_MS ? error : undefined;
+      },
+    );
+    return this.awaited;
   }
 
   /** @param isCurrent False once the replica was closed or has a newer connection. */
@@ -223,4 +243,11 @@ export class OvsdbReplica {
       this.changes.add(wake);
     });
   }
+}
+
+function within<T>(attempt: Promise<T>, failure: Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(failure), PATIENCE_MS);
+    void attempt.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
 }

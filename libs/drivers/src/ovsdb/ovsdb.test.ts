@@ -279,6 +279,27 @@ test('an idle connection ends when its server leaves echoes unanswered', async (
   await expect(connection.transact('db', [])).rejects.toThrow('no answer within 15 s');
 });
 
+test('after one long wait for a silent server, callers fail early until it answers again', async () => {
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
+  server.answer = (method) => (method === 'get_schema' ? SCHEMA : {});
+  server.isSilent = true;
+  const replica = new OvsdbReplica({ database: 'db', remote: () => ({ addresses: server.address }), tables: { Bridge: ['name'] } });
+  const failsAfter = async (ms: number): Promise<void> => {
+    const asked = server.asked.length;
+    const failed = expect(replica.use()).rejects.toThrow('no answer');
+    while (server.asked.length === asked) await new Promise((resolve) => setImmediate(resolve));
+    await jest.advanceTimersByTimeAsync(ms);
+    await failed;
+  };
+  await failsAfter(40_000);
+  await failsAfter(2_000);
+  await expect(replica.use()).rejects.toThrow('no answer');
+  server.isSilent = false;
+  await jest.advanceTimersByTimeAsync(40_000);
+  await replica.use();
+  replica.close();
+});
+
 test('an older schema may lack an optional table until it is written, but no other table or column', async () => {
   server.answer = (method) => (method === 'get_schema' ? SCHEMA : {});
   const options = { database: 'db', remote: () => ({ addresses: server.address }), tables: { Bridge: ['name'], Extra: ['name'] } };

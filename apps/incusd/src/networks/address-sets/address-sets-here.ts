@@ -3,7 +3,7 @@ import { Injectable } from '@nestjs/common';
 import { type AddressSetRecord, findAddressSet, listAddressSetNames } from '@incus/db/repositories/network-address-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { addressSetsIn } from '@incus/drivers/network/address-set-names.js';
-import { applyAddressSets, removeAddressSets, type SetTable } from '@incus/drivers/network/address-sets.js';
+import { applyAddressSets, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/address-sets.js';
 import type { AccessList } from '@incus/drivers/network/driver.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
@@ -39,7 +39,11 @@ export class AddressSetsHere {
     const names = new Set(addressSetsIn(lists));
     if (names.size === 0) return Promise.resolve();
     return this.inTurn(async () => {
-      for (const set of this.store.readNow(listAddressSetNames)) if (names.has(setKey(set))) await this.write(table, set);
+      for (const set of this.store.readNow(listAddressSetNames).filter((one) => names.has(setKey(one)))) {
+        const name = setKey(set);
+        if (this.written[table].has(name) && !this.settings.fake && !(await hasAddressSet(table, name))) this.written[table].delete(name);
+        await this.write(table, set);
+      }
     });
   }
 

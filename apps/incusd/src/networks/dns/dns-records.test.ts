@@ -15,7 +15,7 @@ test.each([
   ['TXT', 'x'.repeat(256), `16 ff${'78'.repeat(255)}0178`],
   ['MX', '10 @', '15 000a017a00'],
   ['CAA', '0 issue "ca.example"', '257 0005697373756563612e6578616d706c65'],
-  ['SSHFP', '1 1 ABCD ef', '44 0101abcdef'],
+  ['SSHFP', '1 9 ABCD ef', '44 0109abcdef'],
   ['A', '192.0.2.1 more', undefined],
   ['MX', '70000 mx.', undefined],
   ['LOC', 'somewhere', undefined],
@@ -63,4 +63,13 @@ describe('signatures', () => {
     expect(signed.map((message) => message.readUInt16BE(10))).toEqual([1, 1]);
     for (const message of signed) expect(message.length).toBeLessThan(65_536);
   });
+});
+
+test.each([
+  ['SSHFP', `4 2 ${'ab'.repeat(32)}`, `4 2 ${'ab'.repeat(20)}`],
+  ['DS', `1 8 1 ${'ab'.repeat(20)}`, '1 8 1 abcd'],
+  ['CAA', '0 issue "x"', '0 is-sue "x"'],
+  ['NAPTR', '1 1 "u" "x" "!^.*$!sip:a@b!i" .', '1 1 "u" "x" "bad" .'],
+])('a value of %s that would spoil a zone transfer is refused', (type, good, bad) => {
+  expect([encodeValue(type, good), encodeValue(type, bad)]).toEqual([expect.anything(), undefined]);
 });

@@ -49,6 +49,33 @@ const TYPES: Readonly<Record<string, RecordType>> = {
   CAA: type(257, 'u8', 'text', 'plain'),
 };
 
+/** A rule between the fields of a value. BIND rejects a whole zone transfer for one record that breaks it. */
+interface Rule {
+  readonly text: string;
+  readonly holds: (words: readonly string[]) => boolean;
+}
+
+/** @param at The word that names the type of digest; the digest follows it. @param bytes By that type. */
+const digest = (at: number, bytes: Readonly<Record<number, number>>): Rule => ({
+  text: 'of the length that the digest type has',
+  holds: (words) => [undefined, words.slice(at + 1).join('').length / 2].includes(bytes[Number(words[at])]),
+});
+
+const RULES: Readonly<Partial<Record<string, Rule>>> = {
+  SSHFP: digest(1, { 1: 20, 2: 32 }),
+  DS: digest(2, { 1: 20, 2: 32, 4: 48 }),
+  CDS: digest(2, { 1: 20, 2: 32, 4: 48 }),
+  CAA: { text: 'with a tag of letters and digits', holds: ([, tag = '']) => /^[a-z0-9]+$/i.test(tag) },
+  NAPTR: { text: 'with an empty expression or one like "!pattern!replacement!"', holds: ([, , , , text = '']) => isSubstitution(text) },
+};
+
+/** RFC 3402, section 3.2. */
+function isSubstitution(word: string): boolean {
+  const text = unescaped(word).toString('latin1');
+  const parts = text.replaceAll(/\\./gs, '').split(text.charAt(0));
+  return text === '' || (/^[^0-9\\i]/.test(text) && parts.length === 4 && /^i?$/.test(parts[3] ?? ''));
+}
+
 /** Whether this server can put records of a type on the wire. */
 export const canServe = (name: string): boolean => Object.hasOwn(TYPES, name.toUpperCase());
 
@@ -56,7 +83,10 @@ export const canServe = (name: string): boolean => Object.hasOwn(TYPES, name.toU
 export const ownerName = (record: string, zone: string): string => (record === '@' ? zone : `${record}.${zone}`);
 
 /** The syntax of a type's value, for error messages. */
-export const syntaxOf = (name: string): string => (TYPES[name.toUpperCase()]?.fields ?? []).map((field) => FIELD_NAMES[field]).join(', ');
+export function syntaxOf(name: string): string {
+  const fields = (TYPES[name.toUpperCase()]?.fields ?? []).map((field) => FIELD_NAMES[field]);
+  return [...fields, RULES[name.toUpperCase()]?.text ?? []].flat().join(', ');
+}
 
 const FIELD_NAMES: Readonly<Record<Field, string>> = {
   ...{ u8: 'number up to 255', u16: 'number up to 65535', u32: 'number', ip4: 'IPv4 address', ip6: 'IPv6 address', name: 'DNS name' },
@@ -149,6 +179,6 @@ export function encodeValue(typeName: string, value: string, zone = ''): { reado
   const isOpen = found.fields.at(-1)?.endsWith('…') === true;
   if (!isOpen && words.length !== found.fields.length) return undefined;
   const parts = found.fields.map((field, index) => encodeField(field, words[index] ?? '', words.slice(index), zone));
-  if (parts.some((part) => part === undefined)) return undefined;
+  if (parts.some((part) => part === undefined) || RULES[typeName.toUpperCase()]?.holds(words) === false) return undefined;
   return { code: found.code, data: Buffer.concat(parts.filter((part) => part !== undefined)) };
 }

@@ -1,7 +1,6 @@
-import { access } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
+import { isPresent } from '../../host/if-present.js';
 import { ipBatch } from '../../host/ip.js';
-import { run } from '../../host/process.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
 import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
@@ -13,11 +12,7 @@ import type { OvnUplink } from './ovn-network.js';
 const bridgeOf = ({ id }: Pick<OvnUplink, 'id'>): string => `incusovn${id}`;
 const BRIDGE = /^incusovn\d+$/;
 
-const isThere = (name: string): Promise<boolean> =>
-  access(`/sys/class/net/${name}`).then(
-    () => true,
-    () => false,
-  );
+const isThere = (name: string): Promise<boolean> => isPresent(`/sys/class/net/${name}`);
 
 /** Lets OVN reach an uplink from this host. Safe to repeat. @throws Fault */
 export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink, owner: BridgeOwner): Promise<void> {
@@ -60,7 +55,6 @@ export async function disconnectUplinks(openVSwitch: OpenVSwitch, owner: BridgeO
   for (const uplink of borrowed) if (!isUsed(uplink)) await openVSwitch.mapUplink(uplink, undefined, owner);
   for (const [uplink, bridge] of mappings) {
     if (!BRIDGE.test(bridge) || isUsed(uplink)) continue;
-    if ((await openVSwitch.disconnectUplink(uplink, owner)) && (await isThere(`${bridge}a`)))
-      await run(['ip', 'link', 'delete', `${bridge}a`]);
+    if ((await openVSwitch.disconnectUplink(uplink, owner)) && (await isThere(`${bridge}a`))) await ipBatch([`link delete ${bridge}a`]);
   }
 }
