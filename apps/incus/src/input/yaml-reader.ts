@@ -14,6 +14,8 @@ const ALSO_SHOWN: Readonly<Partial<Record<ShapeName, readonly string[]>>> = {
   InstanceSnapshot: ['description'],
   StorageBucket: ['backups', 'keys'],
   StorageVolume: ['backups', 'snapshots', 'state'],
+  // `storage volume show` prints a snapshot as a volume.
+  StorageVolumeSnapshot: ['location', 'project', 'type', 'used_by'],
 };
 
 /**

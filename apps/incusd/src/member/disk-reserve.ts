@@ -16,6 +16,7 @@ const COPIES_OF_DATABASE = 4;
 const SHARE_OF_DISK_MAX = 1 / 8;
 /** Between two looks at the disk while the reserve is in use. */
 const LOOK_MS = 250;
+const COMPLAINT_MS = 10_000;
 
 /**
  * Space that the daemon keeps beside its database for the work that frees a full disk: stopping, deleting and moving away.
@@ -59,6 +60,9 @@ export class DiskReserve {
 
   /** Opens a database, with some space if the disk is full. @throws Fault `unavailable` when that was not enough */
   async opening<T>(open: () => T | Promise<T>): Promise<T> {
+    const endUse = this.use({ isWaiting: true, acceptWhileFull: () => undefined });
+    const complain = (): void => void (this.isDiskFull && this.log.error('the start waits for disk space: delete some files'));
+    const complaining = setInterval(complain, COMPLAINT_MS).unref();
     this.makeRoom();
     try {
       return await open();
@@ -66,6 +70,9 @@ export class DiskReserve {
       if (cause instanceof Fault || !this.isDiskFull) throw cause;
       const advice = 'Stop the process that fills it, delete some files, and start the daemon again';
       throw new Fault('unavailable', `The disk of ${this.paths.databases} is full (${messageOf(cause)}). ${advice}`, {}, { cause });
+    } finally {
+      clearInterval(complaining);
+      endUse();
     }
   }
 

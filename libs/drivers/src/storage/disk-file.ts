@@ -119,5 +119,3 @@ export function fileDisk(directory: string): VolumeDisk {
     cut: async (bytes) => void (await resize(0, bytes, () => true)),
   };
 }
-
-export { ifPresent };

@@ -71,3 +71,9 @@ describe('volumes', () => {
     expect(withPoolPresets(pool, 'container', {})).toEqual({ 'snapshots.expiry': '1d' });
   });
 });
+
+test('presets for custom volumes do not reach the volumes of instances, which would refuse them', () => {
+  const pool = { 'volume.initial.uid': '1000', 'volume.security.shared': 'true' };
+  expect([withPoolPresets(pool, 'container', {}), withPoolPresets(pool, 'virtual-machine', {}, 'block')]).toEqual([{}, {}]);
+  expect(withPoolPresets(pool, 'custom', {})).toEqual({ 'initial.uid': '1000' });
+});

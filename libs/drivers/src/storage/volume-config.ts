@@ -113,7 +113,7 @@ export function withPoolPresets(
   for (const [poolKey, value] of Object.entries(pool)) {
     if (!poolKey.startsWith('volume.')) continue;
     const key = poolKey.slice('volume.'.length);
-    if (type !== 'custom' && (key === 'size' || key === 'security.shifted' || key === 'security.unmapped')) continue;
+    if (type !== 'custom' && (key === 'size' || Object.hasOwn(CUSTOM_RULES, key) || Object.hasOwn(BLOCK_RULES, key))) continue;
     if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
     if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
     if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;

@@ -246,7 +246,9 @@ export class InstanceMoves implements InstanceMover {
       isCommitted = true;
       await sendDocument(channel, { committed: true });
     } catch (error) {
-      failure = error as Error;
+      const isCut = !(error instanceof Fault) && socket.readyState !== socket.OPEN;
+      const cut = `Cluster member "${target.name}" closed the connection during the move; its log has the cause`;
+      failure = isCut ? new Fault('internal', cut, {}, { cause: error }) : (error as Error);
     } finally {
       signal.removeEventListener('abort', abort);
       stopWatching();

@@ -2,7 +2,7 @@ import { lstat, readFile, readlink, rename, rm, writeFile } from 'node:fs/promis
 import { basename, join } from 'node:path';
 import { isTrue } from '@incus/api/go-text.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
-import { ifPresent } from '../../../storage/disk-file.js';
+import { ifPresent } from '../../../host/if-present.js';
 import type { InstanceSpec } from '../../driver.js';
 import type { Nvram } from '../../nvram.js';
 import { NVRAM, prepareFirmware } from '../firmware.js';
