@@ -113,7 +113,12 @@ export class HostSources {
     const source = sourceOf(device);
     const { major = '', minor = '' } = device;
     const type = device['type'] === 'unix-block' ? 'b' : 'c';
-    const found = await statSource(name, source);
+    const found = await statSource(name, source).catch((error: Error) => {
+      // No device can be at such a path, so an optional one is absent.
+      const { code = '' } = error.cause as NodeJS.ErrnoException;
+      if (isTrueOrEmpty(device['required']) || !['ELOOP', 'ENAMETOOLONG'].includes(code)) throw error;
+      return undefined;
+    });
     if (found === undefined && (major === '' || minor === '')) {
       if (!isTrueOrEmpty(device['required'])) return undefined;
       throw fail("The required device path doesn't exist and the major and minor settings are not specified");

@@ -101,7 +101,7 @@ describe('a copy', () => {
   test('that could not be undone is finished by the next start', async () => {
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
     slice.pools.failNext('deleteVolume', new Fault('internal', 'busy'));
-    expect(await copy('other', 'w', {})).toBe('disk full');
+    expect(await copy('other', 'w', {})).toBe('disk full. Could not undo all of it: remove the volume: busy');
     expect(onDisk('other')).toEqual(['default_w']);
     await slice.stop();
     slice = await DaemonSlice.start(slice.dir);
