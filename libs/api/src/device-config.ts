@@ -48,7 +48,7 @@ export interface DeviceContext {
   readonly stored?: Readonly<DevicesMap>;
   /**
    * The devices come from a backup or a different server, which may be older. They are not trusted, and are spared only the rules
-   * that protect nobody else: for a slash in a name, an address that reaches nothing, and a volume without a path.
+   * without security effect: for a slash in a name, an address that reaches nothing, and a volume without a path.
    */
   readonly isArriving?: boolean;
 }

@@ -62,7 +62,7 @@ export function messageOf(error: unknown): string {
 }
 
 /**
- * What clients are told of anything thrown. The text of an unexpected error may hold SQL, paths or code, so they get its kind and
+ * The message that clients get for an error. The text of an unexpected one may hold SQL, paths or code, so they get its kind and
  * where to look. Of a failed system call they get the error without the path, such as `ENOSPC: no space left on device`.
  */
 export function publicMessageOf(error: unknown): string {

@@ -27,7 +27,7 @@ interface Answer {
   readonly message: string;
 }
 
-/** What a client is told about anything thrown. @param member The name of this server, if it is clustered. */
+/** The status and message for a thrown error. @param member The name of this server, if it is clustered. */
 export function answerFor(error: unknown, member?: string): Answer {
   if (error instanceof Fault) return { status: HTTP_STATUS[error.kind], message: publicMessageOn(member, error) };
   if (error instanceof HttpException) return { status: error.getStatus(), message: error.message };

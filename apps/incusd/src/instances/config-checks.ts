@@ -86,7 +86,7 @@ export interface Known {
   /** No device changes. */
   readonly hasSameDevices?: boolean;
   /**
-   * It comes from a backup, a pool or a different server, and is not trusted. Only the rules that protect nobody else are left out:
+   * It comes from a backup, a pool or a different server, and is not trusted. Only rules without security effect are skipped:
    * the syntax of cloud-init documents, which only the guest reads, and those named by {@link DeviceContext.isArriving}.
    */
   readonly isArriving?: boolean;

@@ -124,7 +124,7 @@ export class InstanceRuntime {
     const late = new Promise<never>((_resolve, reject) => {
       timer = setTimeout(() => {
         if (begun) return;
-        // Nobody asked for it, and it ends soon: on a busy host the timer may just have come before the end of a write.
+        // Writing backup.yaml is short background work, so the request keeps waiting instead of failing.
         if (this.activities.get(id) === 'describe') return void timer?.refresh();
         given = new Fault('internal', `Instance is busy running a "${this.activities.get(id) ?? activity}" operation`);
         reject(given);

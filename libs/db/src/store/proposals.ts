@@ -187,7 +187,7 @@ export const canAgree = (status: LogStatus, isRoomMade = false): boolean =>
 export const isFull = (status: LogStatus, id: string): boolean =>
   status.members.some((member) => member.id === id && member.isFull === true);
 
-/** For a Fault with the text of {@link whyUnavailable}: a client that asked another member is told which one is full. */
+/** Detail of a Fault from {@link whyUnavailable}. It makes the reply name this member when its disk is full. */
 export const detailOf = (status: LogStatus): Fault['detail'] => (isFull(status, status.self) ? ON_THIS_HOST : {});
 
 /** In an operator's words: who is missing, or has no room. */

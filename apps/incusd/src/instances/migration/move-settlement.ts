@@ -89,7 +89,7 @@ export class MoveSettlement {
     for (const timer of this.timers) clearTimeout(timer);
   }
 
-  /** For callers that nobody waits for: {@link settle} has logged the failure and scheduled the next attempt. */
+  /** For background calls: {@link settle} has logged the failure and scheduled the next attempt. */
   private async settleOrRetry(end: MoveEnd): Promise<void> {
     await Promise.allSettled([this.settle(end)]);
   }

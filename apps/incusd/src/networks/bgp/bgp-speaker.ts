@@ -197,7 +197,7 @@ export class BgpSpeaker {
 
   private answer(socket: Socket): void {
     const neighbour = this.neighbours.get((socket.remoteAddress ?? '').replace(/^::ffff:/, ''));
-    // Strangers are told nothing, and a neighbour with a password never gets an unsigned session.
+    // Unknown addresses get no reply, and a neighbour with a password never gets an unsigned session.
     if (neighbour === undefined || (neighbour.peer.password !== '' && !neighbour.isSigned)) socket.destroy();
     else this.begin(neighbour, socket, false);
   }

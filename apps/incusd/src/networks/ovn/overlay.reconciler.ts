@@ -57,7 +57,7 @@ export class OverlayReconciler {
 
   start(): void {
     this.settings.onForeignChange = () => this.lookIn(SETTLE_MS);
-    // For NICs whose ports nobody writes, such as those of recovered instances or of an offline member's instances.
+    // Writes the ports of NICs that no request wrote, such as those of recovered instances or of an offline member's instances.
     this.unwatch = this.store.watch(({ changes }) => {
       if (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.here.all.some(isOverlay)) this.lookIn(SETTLE_MS);
     });
