@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
-import type { Topology } from './cpu-topology.js';
+import { presentTopology, type Topology, TopologySchema } from './cpu-topology.js';
 import { MEMORY_SLOTS, type MemorySlots, presentMemory } from './machine-memory.js';
 import { isDeviceId } from './qemu-names.js';
 import type { QmpClient } from './qmp-client.js';
@@ -29,7 +29,7 @@ const count = z.int().nonnegative();
 /** A saved machine may come with a backup: nothing in it may add an option to QEMU's command line. */
 export const LayoutSchema: z.ZodType<MachineLayout> = z.object({
   ports: count.max(255),
-  topology: z.object({ cpus: count, maxcpus: count }),
+  topology: TopologySchema,
   memoryBytes: count,
   memorySlots: z
     .object({ roomBytes: count, modules: z.array(z.object({ slot: count, addr: count, size: count })).max(MEMORY_SLOTS) })
@@ -50,9 +50,9 @@ interface QemuObjectEntry {
 const PERIPHERAL = '/machine/peripheral';
 
 export async function layoutOf(monitor: QmpClient): Promise<MachineLayout> {
-  const [entries, cpus, memory, machineType] = await Promise.all([
+  const [entries, topology, memory, machineType] = await Promise.all([
     monitor.run<readonly QemuObjectEntry[]>('qom-list', { path: PERIPHERAL }),
-    monitor.run<readonly { readonly 'qom-path'?: string }[]>('query-hotpluggable-cpus'),
+    presentTopology(monitor),
     presentMemory(monitor),
     monitor.run<string>('qom-get', { path: '/machine', property: 'type' }),
   ]);
@@ -65,7 +65,7 @@ export async function layoutOf(monitor: QmpClient): Promise<MachineLayout> {
   }
   return {
     ports: entries.filter(({ name }) => /^qemu_pcie\d+$/.test(name)).length,
-    topology: { cpus: cpus.filter((cpu) => cpu['qom-path'] !== undefined).length, maxcpus: cpus.length },
+    topology,
     memoryBytes: memory.bootBytes,
     memorySlots: memory.slots,
     machineType: machineType.replace(/-machine$/, ''),

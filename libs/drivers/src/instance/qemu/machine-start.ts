@@ -95,7 +95,7 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
   const plan: QemuPlan = {
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
     ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice },
-    topology: layout?.topology ?? topologyOf(spec.config['limits.cpu'], host.cpus.length),
+    topology: topologyOf(spec, host, layout?.topology),
     memoryBytes: layout?.memoryBytes ?? memoryOf(spec, host),
     memorySlots: layout === undefined ? slotsFor(spec, host) : layout.memorySlots,
     firmware: await prepareFirmware(spec),

@@ -1,12 +1,14 @@
-import { isFalse, isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/go-text.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec } from '../driver.js';
 import type { AgentDevices, QemuObject } from './guest-agents.js';
 import type { Topology } from './cpu-topology.js';
+import { cpuWords } from './cpu-words.js';
 import type { Firmware } from './firmware.js';
 import { bootOrder } from './boot-order.js';
 import { type MachineLayout, placeIn } from './machine-layout.js';
-import { MEMORY_SLOTS, memoryObject, type MemorySlots, moduleDevice, moduleMemoryId } from './machine-memory.js';
+import type { MemorySlots } from './machine-memory.js';
+import { machineMemory, memoryWords } from './memory-words.js';
 import type { PassedFunction } from './passed-functions.js';
 import { type PcieAddress, PciePorts } from './pcie-ports.js';
 import { type ReadyTpm, tpmWords } from './machine-tpm.js';
@@ -112,13 +114,11 @@ export function renderQemu(plan: QemuPlan): CommandLine {
 }
 
 function machine(plan: QemuPlan): Words {
-  const { spec, accelerator, topology, firmware, hasSpice } = plan;
+  const { spec, accelerator, firmware, hasSpice } = plan;
   const type = plan.layout?.machineType ?? architectureOf(spec).machine;
   const isX86 = spec.architecture === 'x86_64';
   const flash = firmware?.kind === 'uefi' ? { pflash0: 'qemu_firmware', pflash1: 'qemu_nvram' } : {};
   const split = isTrue(spec.config['security.iommu']) && isX86 ? { 'kernel-irqchip': 'split' } : {};
-  // On arm64 a guest has no virtualization extensions unless the machine type is given them.
-  const nesting = isFalse(spec.config['security.nesting']) && isX86 ? ['svm=off', 'vmx=off'] : [];
   return [
     // The guest starts when everything else has succeeded.
     '-S',
@@ -129,9 +129,8 @@ function machine(plan: QemuPlan): Words {
     ...(isAtLeast(plan.version, 9, 1) ? listed('-run-with', '', { user: plan.user }) : ['-runas', plan.user]),
     // Programs that QEMU would start, and rights that it would get back, are none it needs.
     ...listed('-sandbox', 'on', { obsolete: 'deny', elevateprivileges: 'allow', spawn: 'deny', resourcecontrol: 'deny' }),
-    ...listed('-machine', type, { accel: accelerator, graphics: false, usb: false, 'memory-backend': 'mem0', ...flash, ...split }),
-    ...['-cpu', [accelerator === 'kvm' ? 'host' : 'max', ...nesting].join(',')],
-    ...listed('-smp', '', { ...topology }),
+    ...listed('-machine', type, { accel: accelerator, graphics: false, usb: false, ...machineMemory(plan), ...flash, ...split }),
+    ...cpuWords(plan),
     ...memoryWords(plan),
     ...(isX86 ? ['-global', 'ICH9-LPC.disable_s3=1', '-global', 'ICH9-LPC.disable_s4=0'] : []),
     ...listed('-boot', '', { strict: true }),
@@ -150,36 +149,9 @@ function machine(plan: QemuPlan): Words {
 
 const architectureOf = ({ architecture }: InstanceSpec): Architecture => ARCHITECTURES[architecture] ?? { ...ARCHITECTURES['x86_64']! };
 
-/**
- * What an emulated guest gets on top. While a guest moves, QEMU before 9.0 misses some of what it writes, unless its memory ends between
- * two multiples of 64 pages: after the move the guest's kernel had old pages among new ones, and crashed. With KVM nothing is missed.
- */
-const UNEVEN_BYTES = 8 * 1024;
-
-/** Memory modules cannot have such a size: a guest with one has to pause while its memory is sent. */
+/** Memory modules cannot have the uneven size of `memory-words.ts`: a guest with one has to pause while its memory is sent. */
 export const missesWritesToModules = ({ accelerator, version }: Pick<QemuPlan, 'accelerator' | 'version'>): boolean =>
   accelerator === 'tcg' && !isAtLeast(version, 9, 0);
-
-/** In bytes. */
-function memorySize({ spec, accelerator, layout, memoryBytes }: QemuPlan): number {
-  if (layout !== undefined) return memoryBytes;
-  const isEven = accelerator === 'kvm' || isTrue(spec.config['limits.memory.hugepages']);
-  return Math.ceil(memoryBytes / 2 ** 20) * 2 ** 20 + (isEven ? 0 : UNEVEN_BYTES);
-}
-
-function memoryWords(plan: QemuPlan): Words {
-  const { spec, memorySlots } = plan;
-  const bytes = memorySize(plan);
-  const room = memorySlots === undefined ? {} : { slots: MEMORY_SLOTS, maxmem: `${(bytes + memorySlots.roomBytes) / 1024}K` };
-  return [
-    ...listed('-m', '', { size: `${bytes / 1024}K`, ...room }),
-    ...json('-object', memoryObject(spec, 'mem0', bytes)),
-    ...(memorySlots?.modules ?? []).flatMap(({ slot, addr, size }) => [
-      ...json('-object', memoryObject(spec, moduleMemoryId(slot), size)),
-      ...json('-device', { ...moduleDevice(slot), addr }),
-    ]),
-  ];
-}
 
 function firmwareWords(firmware: Firmware | undefined): Words {
   if (firmware === undefined) return [];
