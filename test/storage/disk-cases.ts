@@ -101,14 +101,14 @@ export async function disksTravel(bed: Bed): Promise<void> {
   }
 }
 
-async function copyWhole(from: Bed, volume: VolumeSpec, to: Bed, copy: VolumeSpec): Promise<void> {
+export async function copyWhole(from: Bed, volume: VolumeSpec, to: Bed, copy: VolumeSpec): Promise<void> {
   await to.driver.createVolumeFromCopy(to.pool, copy, { pool: from.pool, from: volume }, never);
   await from.driver.reachSnapshot(from.pool, refOf(volume, 's'));
   const snapshot = { ...refOf(copy, 's'), ...(copy.content === undefined ? {} : { content: copy.content }) };
   await to.driver.createSnapshot(to.pool, snapshot, never, { pool: from.pool, from: refOf(volume, 's') });
 }
 
-async function send(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
+export async function send(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
   const [type] = bed.driver.transferTypes(bed.pool).filter(({ method }) => method === 'rsync');
   assert.ok(type !== undefined);
   const [here, there] = channelPair();
@@ -119,7 +119,7 @@ async function send(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<voi
   ]);
 }
 
-async function unpack(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
+export async function unpack(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
   const layout = volume.type === 'custom' ? CUSTOM_DISK_LAYOUT : MACHINE_LAYOUT;
   const target = join(bed.place.folder, 'backup.tar');
   const reached = await bed.driver.reachSnapshot(bed.pool, refOf(volume, 's'));

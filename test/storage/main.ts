@@ -10,6 +10,7 @@ import { DAMAGE_CASES } from './damage-cases.js';
 import { CASES } from './driver-suite.js';
 import { FOREIGN_CASES } from './foreign-cases.js';
 import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
+import { HOLE_CASES } from './hole-cases.js';
 import { KEY_CASES } from './key-cases.js';
 import { OWNERSHIP_CASES } from './ownership-cases.js';
 import { STREAM_CASES } from './stream-cases.js';
@@ -70,6 +71,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       TENANT_ZFS_CASES,
       DAMAGE_CASES,
       KEY_CASES,
+      HOLE_CASES,
       STREAM_CASES,
       CONTENT_CASES,
     ];

@@ -3,19 +3,33 @@
  * killed at whichever step. Method: two members and one small machine, moved to and fro.
  */
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TestDaemon } from '../fixtures/daemon.js';
 import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
 
-/** What can be seen of a move from outside, in its order, in the folder of the target's daemon. */
-const STEPS: readonly { readonly what: string; readonly shows: (to: string) => boolean }[] = [
-  { what: 'its disk is sent', shows: (to) => existsSync(join(to, 'run/v1/qemu_arrival')) },
-  { what: 'everything has arrived', shows: (to) => !existsSync(join(to, 'run/v1/qemu_arrival')) },
-  { what: 'it runs there', shows: (to) => !existsSync(join(to, 'run/v1/moving')) },
+/** Whether the daemon has a disk open, as it does while it receives one. */
+function receivesDisk({ pid }: TestDaemon): boolean {
+  const opened = (name: string): string => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${name}`);
+    } catch {
+      // Closed since the directory was read.
+      return '';
+    }
+  };
+  return readdirSync(`/proc/${pid}/fd`).some((name) => opened(name).endsWith('/v1/root.img'));
+}
+
+/** What can be seen of a move from outside, in its order, at the target's daemon. */
+const STEPS: readonly { readonly what: string; readonly shows: (to: TestDaemon) => boolean }[] = [
+  { what: 'its disk is sent', shows: (to) => existsSync(join(to.dir, 'run/v1/moving')) && receivesDisk(to) },
+  { what: 'everything has arrived', shows: (to) => !receivesDisk(to) },
+  { what: 'it runs there', shows: (to) => !existsSync(join(to.dir, 'run/v1/moving')) },
 ];
 
 (machinesAreUsable() ? describe : describe.skip)('a machine moves between members while it runs', () => {
@@ -108,7 +122,7 @@ const STEPS: readonly { readonly what: string; readonly shows: (to: string) => b
       members.inGuest('sh', '-c', `echo ${note} >/disk/mark; sync`);
       const move = members.member(1 - victim).incusInBackground(['move', 'v1', '--target', `m${2 - from}`]);
       for (const step of STEPS.slice(0, STEPS.findIndex((one) => one.what === what) + 1))
-        await until(() => step.shows(members.member(1 - from).dir), 60_000, step.what);
+        await until(() => step.shows(members.member(1 - from)), 60_000, step.what);
       await members.member(victim).crash();
       await move;
       await members.member(victim).launch();

@@ -27,9 +27,12 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
         at: 'incus config set web migration.stateful',
         before: `incus delete --force web; incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
       },
-      { at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` },
-      { at: 'incus move web --target two --stateless', before: 'incus move web --target one --stateless' },
     ],
+  },
+  'docs/live-migration.md': {
+    setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
+      incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
+    steps: [{ at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` }],
   },
   'docs/nbd.md': {
     setup: WITH_V1,

@@ -11,3 +11,7 @@ const SECTOR_BYTES = 512;
 
 /** What a disk or a part of one holds. */
 export const bytesOf = (device: string): number => Number(readFileSync(`/sys/dev/block/${numberOf(device)}/size`, 'utf8')) * SECTOR_BYTES;
+
+/** How much a whole device allocates at a time, such as the chunk of a thin pool. 0: it does not say. */
+export const allocationBytesOf = (device: string): number =>
+  Number(readFileSync(`/sys/dev/block/${numberOf(device)}/queue/discard_granularity`, 'utf8'));

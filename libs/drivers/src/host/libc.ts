@@ -34,6 +34,8 @@ export interface Libc {
   forget(address: bigint, bytes: number): void;
   /** Gives a file blocks up to a length without writing them, in a thread of its own. @returns Whether it worked. */
   allocate(fd: number, bytes: number): Promise<boolean>;
+  /** Frees a range of a file, which then reads as zeros, in a thread of its own. @returns Whether it worked. */
+  punchHole(fd: number, at: number, bytes: number): Promise<boolean>;
   /** Gives a file blocks behind its end, which keeps its length. @returns Whether it worked. */
   allocateAhead(fd: number, length: number, bytes: number): boolean;
   /** In a thread of its own. @returns Whether it worked; why not, nobody can tell. */
@@ -55,6 +57,7 @@ const MADV_DONTNEED = 4;
 const UMOUNT_NOFOLLOW = 8;
 const ENXIO = 6;
 const FALLOC_FL_KEEP_SIZE = 1;
+const FALLOC_FL_PUNCH_HOLE = 2;
 
 let bound: Libc | undefined;
 
@@ -88,6 +91,7 @@ export function libc(): Libc {
     new Promise((resolve) => call.async(...values, (error: unknown, result: number) => resolve(error === null && result === 0)));
   bound = {
     allocate: (fd, bytes) => inThread(allocate, fd, 0, 0, bytes),
+    punchHole: (fd, at, bytes) => inThread(allocate, fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, at, bytes),
     allocateAhead: (fd, length, bytes) => allocate(fd, FALLOC_FL_KEEP_SIZE, length, bytes) === 0,
     mount: (source, path, type) => inThread(mount, source, path, type, 0, ''),
     unmount: (path, lazily) => inThread(unmount, path, UMOUNT_NOFOLLOW | (lazily ? MNT_DETACH : 0)),

@@ -1,8 +1,8 @@
-import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { dataRanges } from '../host/data-ranges.js';
 import { bytesOfDisk, type VolumeDisk } from './disk-file.js';
+import { SparseWriter } from './sparse-writer.js';
 
 /** What is on disks, piece by piece. What is empty is neither sent nor written, so that it takes no room. */
 
@@ -56,18 +56,15 @@ export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, o
   const { bytesExpected = FIRST_BYTES, bytesMax = Number.MAX_SAFE_INTEGER, onProgress } = options;
   let room = bytesExpected;
   const path = await disk.renew(room);
-  const handle = await open(path, constants.O_WRONLY | constants.O_NOFOLLOW);
+  const writer = await SparseWriter.open(path);
+  const { handle } = writer;
   let size = 0;
   try {
     for await (const { at, data } of pieces) {
       const end = at + data.length;
       if (end > bytesMax) throw invalid('The source sends more than it said the disk holds');
       if (end > room) await disk.fit((room = Math.max(end, Math.min(room * 2, bytesMax))));
-      // Senders choose the size of their pieces.
-      for (let from = 0; from < data.length; from += READ_BYTES) {
-        const part = data.subarray(from, from + READ_BYTES);
-        if (!isEmpty(part)) await writeAt(handle, part, at + from);
-      }
+      await writer.write(at, data);
       size = Math.max(size, end);
       onProgress?.(size);
     }
@@ -83,10 +80,6 @@ export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, o
     await handle.close();
   }
   if (size !== room) await disk.cut(size);
-}
-
-async function writeAt(handle: FileHandle, data: Buffer, position: number): Promise<void> {
-  for (let at = 0; at < data.length; ) at += (await handle.write(data, at, data.length - at, position + at)).bytesWritten;
 }
 
 /** Makes a disk of another one, a file or a device. */

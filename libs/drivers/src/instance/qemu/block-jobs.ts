@@ -27,12 +27,12 @@ export async function untilReady(
   { signal, onProgress }: Pick<LiveOrder, 'signal' | 'onProgress'>,
   { what, reason }: { readonly what: string; readonly reason: string },
 ): Promise<void> {
-  for (;;) {
+  for (let waitMs = 1; ; waitMs = Math.min(LOOK_MS, 2 * waitMs)) {
     if (signal.aborted) throw new Fault('internal', `The ${what} of the disk was cancelled`);
     const job = await findBlockJob(monitor, id);
     if (job === undefined) throw new Fault('internal', `The ${what} of the disk failed: ${reason}`);
     onProgress(job.offset);
     if (job.ready) return;
-    await pause(LOOK_MS);
+    await pause(waitMs);
   }
 }

@@ -1,25 +1,24 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { rm } from 'node:fs/promises';
-import { createServer, type Server, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { createServer, type Server } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import { credentialsOfPeer } from '../../host/peer-credentials.js';
-import { connectToSocket } from '../../host/unix-connection.js';
+import { untilReadable } from '../../host/stream-bytes.js';
+import { bytesOfDisk } from '../../storage/disk-file.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec, LiveConnect, LiveOrder } from '../driver.js';
 import { blockJobs, findBlockJob, untilReady } from './block-jobs.js';
 import { currentNode } from './disk-switch.js';
-import { startNbdServer } from './nbd/nbd-listener.js';
+import { MirrorTarget } from './nbd/mirror-target.js';
 import { nodeName } from './qemu-names.js';
 import type { QmpClient } from './qmp-client.js';
 import { flushDisks } from './ready-disk.js';
 
 /**
- * Disks of a machine that moves while it runs. Its QEMU writes everything to the target's, by NBD over a connection that both
- * members have: neither listens on the network.
+ * The disks of a running VM are copied by QEMU's mirror, which writes to a {@link MirrorTarget} by NBD. The daemons carry that
+ * connection: QEMU does not use the network.
  */
 
 /** Of the connection that carries a disk. */
@@ -32,7 +31,6 @@ const mirrorOf = (device: string): string => `${PREFIX}${nodeName(device)}`.slic
 /** Longest abstract name of a socket. QEMU and Node agree only on names that fill the room the kernel has for them. */
 const ABSTRACT_NAME_BYTES = 107;
 const LOOK_MS = 5;
-const LISTENING = 'qemu_arrival';
 
 /** What the source's QEMU does for its disks. */
 export class DiskMirrors {
@@ -53,12 +51,22 @@ export class DiskMirrors {
 
   private async beginOne(device: string, connect: LiveConnect, order: Pick<LiveOrder, 'signal' | 'onProgress'>): Promise<void> {
     const connection = await connect(diskConnection(device));
-    const { path, taken } = await this.listen(connection);
+    // QEMU blocks, and the guest with it, until the target greets.
+    await untilReadable(connection);
+    if (connection.readableLength === 0) throw new Fault('internal', 'The connection to the target ended');
+    await this.mirror(device, (socket) => joinStreams(socket, connection), order);
+  }
+
+  /** Resolves when the copy of one disk is complete. @param serve Gets QEMU's NBD connection. */
+  async mirror(device: string, serve: (socket: Duplex) => void, order: Pick<LiveOrder, 'signal' | 'onProgress'>): Promise<void> {
+    const { path, taken } = await this.listen(serve);
     const node = mirrorOf(device);
     this.devices.push(device);
     try {
       await this.monitor.run('blockdev-add', {
         ...{ driver: 'nbd', 'node-name': node, export: nodeName(device), discard: 'unmap' },
+        // A source device has no holes that QEMU can see: its zeros would be sent byte by byte.
+        'detect-zeroes': 'unmap',
         server: { type: 'unix', path, abstract: true },
         // The target flushes itself: the guest stands still when QEMU would ask for it.
         cache: { 'no-flush': true },
@@ -80,11 +88,12 @@ export class DiskMirrors {
   }
 
   /** Connects a socket that only this QEMU can use with the target. */
-  private async listen(connection: Duplex): Promise<{ readonly path: string; readonly taken: Server }> {
+  private async listen(serve: (socket: Duplex) => void): Promise<{ readonly path: string; readonly taken: Server }> {
     const path = randomBytes(ABSTRACT_NAME_BYTES).toString('hex').slice(0, ABSTRACT_NAME_BYTES);
     const taken = createServer((socket) => {
       if (credentialsOfPeer(socket)?.pid !== this.processId) return void socket.destroy();
-      joinStreams(socket, connection);
+      socket.on('error', () => socket.destroy());
+      serve(socket);
     });
     taken.listen(`\0${path}`);
     await once(taken, 'listening');
@@ -112,6 +121,7 @@ export class DiskMirrors {
 
 /** Ends what was begun for a move, whichever end this is, also by an earlier daemon. The guest notices nothing. */
 export async function endMirrors(monitor: QmpClient): Promise<void> {
+  // Earlier versions received disks by QEMU's own NBD server.
   const exports = await monitor.run<readonly { readonly id: string }[]>('query-block-exports');
   if (exports.some(({ id }) => id.startsWith(PREFIX))) await monitor.run('nbd-server-stop');
   for (const { device } of await blockJobs(monitor, PREFIX)) {
@@ -122,48 +132,43 @@ export async function endMirrors(monitor: QmpClient): Promise<void> {
   for (const { 'node-name': name = '' } of nodes) if (name.startsWith(PREFIX)) await monitor.run('blockdev-del', { 'node-name': name });
 }
 
+/** The file or device of the VM's own disk. @throws Fault `invalid` for any other device: the source must not write to those */
+function ownDisk(disks: readonly DiskSpec[] | undefined, device: string): string {
+  const source = disks?.find((disk) => disk.device === device && disk.isOwn === true)?.source;
+  if (source === undefined || !('path' in source)) throw invalid(`Live migration cannot transfer "${device}": it is not the root disk`);
+  return source.path;
+}
+
+export async function bytesOfDisks({ disks }: Pick<InstanceSpec, 'disks'>, devices: readonly string[]): Promise<number> {
+  const sizes = await Promise.all(devices.map((device) => bytesOfDisk(ownDisk(disks, device))));
+  return sizes.reduce((sum, bytes) => sum + bytes, 0);
+}
+
 /**
- * Lets the source write the disks of a machine that is to arrive.
- * @param folder For the socket, accessible to root and QEMU only.
- * @param disks All disks of the machine. @param devices Names of those that are transferred.
- * @returns What ends that, before the guest runs. Then the disks survive a power cut.
+ * Lets the source write the blank disks of an arriving VM until `work` is done. Afterwards they survive a power cut.
+ * @param devices Names of the disks that are transferred. @throws Fault when a disk could not be written
  */
 export async function receiveDisks(
-  monitor: QmpClient,
-  folder: string,
-  { disks, devices, accept }: { readonly disks: readonly DiskSpec[]; readonly devices: readonly string[]; readonly accept: LiveConnect },
-): Promise<() => Promise<void>> {
-  if (devices.length === 0) return async () => undefined;
-  const flush = (): Promise<void> => flushDisks({ disks }, devices);
-  const stopListening = monitor.listen(({ event, data }) => {
-    // The disks are complete when the memory begins to come: little is left for the end. What fails now fails again then.
-    if (event === 'MIGRATION' && data['status'] === 'active') flush().catch(() => undefined);
-  });
-  const sockets: Socket[] = [];
-  await startNbdServer(monitor, folder, LISTENING);
-  for (const device of devices) {
-    const name = nodeName(device);
-    await monitor.run('block-export-add', { type: 'nbd', id: mirrorOf(device), 'node-name': name, name, writable: true });
-    void accept(diskConnection(device)).then(
-      (connection) =>
-        connectToSocket(folder, LISTENING).then(
-          (socket) => {
-            sockets.push(socket);
-            joinStreams(socket, connection);
-          },
-          // QEMU has ended. The move fails at both ends.
-          () => connection.destroy(),
-        ),
-      // The source does not get this far, and says why.
-      () => undefined,
-    );
+  { disks }: Pick<InstanceSpec, 'disks'>,
+  { devices, accept, signal }: { readonly devices: readonly string[]; readonly accept: LiveConnect; readonly signal: AbortSignal },
+  work: () => Promise<void>,
+): Promise<void> {
+  const targets: MirrorTarget[] = [];
+  try {
+    for (const device of new Set(devices)) {
+      const target = await MirrorTarget.open(ownDisk(disks, device), { isBlank: true, signal });
+      targets.push(target);
+      void accept(diskConnection(device)).then(
+        (connection) => target.serve(connection),
+        // The source does not get this far, and says why.
+        () => undefined,
+      );
+    }
+    await work();
+  } finally {
+    // A failed write is the cause of the failure of `work`, and replaces it.
+    await Promise.all(targets.map((target) => target.close()));
   }
-  return async () => {
-    stopListening();
-    await Promise.all([flush(), monitor.run('nbd-server-stop')]);
-    for (const socket of sockets) socket.destroy();
-    await rm(join(folder, LISTENING), { force: true });
-  };
 }
 
 /** Everything that comes from one goes to the other, until either ends. */

@@ -1,11 +1,13 @@
 import { createHash } from 'node:crypto';
 import { closeSync, constants, openSync } from 'node:fs';
+import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec, LiveOrder } from '../driver.js';
 import { blockJobs, findBlockJob, untilReady } from './block-jobs.js';
 import { prepareFirmware } from './firmware.js';
+import { MirrorTarget } from './nbd/mirror-target.js';
 import type { QmpClient } from './qmp-client.js';
 import { diskNode } from './qemu-disks.js';
 import { nodeName, otherNode } from './qemu-names.js';
@@ -49,30 +51,68 @@ async function disksToCopy(after: InstanceSpec, devices: readonly string[]): Pro
   return [...found, { node: NVRAM_NODE, disk: await readyDisk(settings) }];
 }
 
-/** Resolves when both places are equal and the guest stands still. @param after With the places that they go to. */
-export async function copyDisks(monitor: QmpClient, after: InstanceSpec, { disks: devices, signal, onProgress }: LiveOrder): Promise<void> {
-  const disks = await disksToCopy(after, devices);
-  for (const { node, disk } of disks) {
-    const present = await currentNode(monitor, node);
-    const target = present === node ? otherNode(node) : node;
-    const isDirect = disk.spec.cache === 'none' && disk.canBypassCache;
-    const file = openSync(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
-    try {
-      const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: target });
-      await monitor.run('blockdev-add', { ...diskNode({ ...disk, path: `/dev/fdset/${set}` }), 'node-name': target });
-    } finally {
-      closeSync(file);
+/** The part of `DiskMirrors` that copies a disk while the guest runs. */
+interface Mirrors {
+  mirror(device: string, serve: (socket: Duplex) => void, order: LiveOrder): Promise<void>;
+  finish(): Promise<void>;
+}
+
+/**
+ * Resolves when both places are equal and the guest is paused. The content of disks passes through the daemon, which keeps holes.
+ * QEMU can switch only to the target of a mirror, so a second mirror, which has nothing to copy, then goes to the disk itself.
+ * @param after With the places that they go to.
+ */
+export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: InstanceSpec, order: LiveOrder): Promise<void> {
+  const disks = await disksToCopy(after, order.disks);
+  const targets: MirrorTarget[] = [];
+  const joinLater: (() => Promise<void>)[] = [];
+  try {
+    for (const { node, disk } of disks) {
+      const nodes = await addOtherNode(monitor, node, disk);
+      const id = jobOf(after.volumePath, node);
+      const join = async (sync: 'full' | 'none'): Promise<void> => {
+        await monitor.run('blockdev-mirror', {
+          ...{ 'job-id': id, ...nodes, sync, 'copy-mode': 'write-blocking' },
+          ...{ 'on-source-error': 'report', 'on-target-error': 'report' },
+        });
+        await untilReady(monitor, id, { ...order, onProgress: () => undefined }, { what: 'copy', reason: 'is there room in the pool?' });
+      };
+      if (node === NVRAM_NODE) await join('full');
+      else {
+        const target = await MirrorTarget.open(disk.path, { isBlank: false, signal: order.signal });
+        targets.push(target);
+        await mirrors.mirror(disk.spec.device, (socket) => target.serve(socket), order);
+        joinLater.push(() => join('none'));
+      }
     }
-    const id = jobOf(after.volumePath, node);
-    await monitor.run('blockdev-mirror', {
-      ...{ 'job-id': id, device: present, target, sync: 'full', 'copy-mode': 'write-blocking' },
-      ...{ 'on-source-error': 'report', 'on-target-error': 'report' },
-    });
-    await untilReady(monitor, id, { signal, onProgress }, { what: 'copy', reason: 'is there room in the pool?' });
+    await monitor.run('stop');
+    await mirrors.finish();
+  } finally {
+    // A failed write is the cause of a failed mirror, and replaces its error.
+    await Promise.all(targets.map((target) => target.close()));
   }
-  await monitor.run('stop');
+  for (const join of joinLater) await join();
   // What the guest has been told is written survives a power cut.
   await Promise.all(disks.map(({ disk }) => flushFile(disk.path)));
+}
+
+/** Opens the new place of a disk in QEMU. @returns The nodes of both places. */
+async function addOtherNode(
+  monitor: QmpClient,
+  node: string,
+  disk: ReadyDisk,
+): Promise<{ readonly device: string; readonly target: string }> {
+  const device = await currentNode(monitor, node);
+  const target = device === node ? otherNode(node) : node;
+  const isDirect = disk.spec.cache === 'none' && disk.canBypassCache;
+  const file = openSync(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
+  try {
+    const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: target });
+    await monitor.run('blockdev-add', { ...diskNode({ ...disk, path: `/dev/fdset/${set}` }), 'node-name': target });
+  } finally {
+    closeSync(file);
+  }
+  return { device, target };
 }
 
 /** From now on the disks are those of this volume. Does nothing where nothing was copied, also by an earlier daemon. */

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
+import { readExactly } from '../../host/stream-bytes.js';
 import { socketPair } from '../../host/unix-connection.js';
 import type { LiveConnection } from '../driver.js';
 import type { QmpClient } from './qmp-client.js';
@@ -21,6 +22,12 @@ const PATIENT_PASSES = 4;
 /** How far the target may lag behind, in milliseconds: the machine stands still until it has caught up. */
 const LAG_MS = 20;
 
+/**
+ * QEMU takes CPU time from a guest that changes its memory faster than the link carries it: these percentages at first, at each further
+ * step and at most. QEMU lifts the throttle when the migration ends, whichever way.
+ */
+const THROTTLE = { 'cpu-throttle-initial': 30, 'cpu-throttle-increment': 20, 'max-cpu-throttle': 99 };
+
 /** Tells the target what to start. @param disks Devices whose disks go along. */
 export async function announceMachine(monitor: QmpClient, connection: Duplex, disks: readonly string[]): Promise<void> {
   connection.write(await headerOf(monitor, { disks }));
@@ -35,7 +42,8 @@ export async function sendState(
   connection: LiveConnection,
   { folder, signal, beforeLast }: { readonly folder: string; readonly signal: AbortSignal; readonly beforeLast: () => Promise<void> },
 ): Promise<void> {
-  await monitor.run('migrate-set-parameters', { 'downtime-limit': PAUSE_MS });
+  await monitor.run('migrate-set-parameters', { 'downtime-limit': PAUSE_MS, ...THROTTLE });
+  await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'auto-converge', state: true }] });
   const stopListening = monitor.listen(({ event, data }) => {
     const pass = event === 'MIGRATION_PASS' ? Number(data['pass']) : 0;
     if (pass <= PATIENT_PASSES) return;
@@ -98,7 +106,8 @@ export interface ArrivingState extends SavedState {
 
 /** @param use Starts the machine. */
 export async function receiveState<T>(connection: Duplex, folder: string, use: (arriving: ArrivingState) => Promise<T>): Promise<T> {
-  const header = (await readExactly(connection, HEADER_BYTES)).toString('utf8');
+  const header = (await readExactly(connection, HEADER_BYTES))?.toString('utf8');
+  if (header === undefined) throw new Fault('internal', 'The connection ended before the VM arrived');
   const layout = layoutIn(header);
   const { disks = [] } = JSON.parse(header) as { readonly disks?: readonly string[] };
   const { own, other } = await socketPair(folder);
@@ -117,18 +126,5 @@ export async function receiveState<T>(connection: Duplex, folder: string, use: (
     connection.off('close', lose);
     own.destroy();
     other.destroy();
-  }
-}
-
-/** What follows stays in the stream. @throws Fault `internal` when it ends before */
-async function readExactly(stream: Duplex, size: number): Promise<Buffer> {
-  for (;;) {
-    const chunk = stream.read(size) as Buffer | null;
-    if (chunk !== null && chunk.length === size) return chunk;
-    if (chunk !== null || stream.destroyed || stream.readableEnded)
-      throw new Fault('internal', 'The connection ended before the machine came');
-    await new Promise((resolve) => {
-      for (const event of ['readable', 'end', 'close']) stream.once(event, resolve);
-    });
   }
 }

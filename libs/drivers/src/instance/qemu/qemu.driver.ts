@@ -39,12 +39,13 @@ import { boundDevice, pciSpecs } from '../host-device.js';
 import type { NbdAccess } from '../nbd.js';
 import { Proxies } from '../proxies/proxies.js';
 import { AgentLinks } from './agent-links.js';
-import { DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
+import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { catchUpLimits, changeLimits, setFirstLimits } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
 import { changeDisks, LiveMachine } from './live-machine.js';
+import { LiveDeadline } from './live-deadline.js';
 import { changeShares } from './live-shares.js';
 import { announceMachine, type ArrivingState, MEMORY, receiveState, sendState } from './live-transfer.js';
 import { endMachine } from './machine-end.js';
@@ -164,7 +165,9 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   readonly liveObstacle = liveObstacle;
 
-  async sendLive(spec: InstanceSpec, connect: LiveConnect, { disks, signal, onProgress }: LiveOrder): Promise<void> {
+  async sendLive(spec: InstanceSpec, connect: LiveConnect, { disks, onProgress, ...order }: LiveOrder): Promise<void> {
+    const deadline = new LiveDeadline(connect, order.signal);
+    const { signal } = deadline;
     const machine = await this.machines.require(spec);
     const { monitor } = machine;
     const { folder } = filesOf(this.paths, spec.key);
@@ -173,13 +176,16 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     await writeFile(join(folder, MOVING), '');
     const mirrors = new DiskMirrors(monitor, machine.process.pid);
     try {
-      const connection = await connect(MEMORY);
+      const connection = await deadline.connect(MEMORY);
       await announceMachine(monitor, connection, disks);
-      await mirrors.begin(spec, connect, { disks, signal, onProgress });
+      await deadline.limit('disk', await bytesOfDisks(spec, disks), () =>
+        mirrors.begin(spec, deadline.connect, { disks, signal, onProgress }),
+      );
       await this.savable(machine, spec, async () => {
         if (missesWritesToModules(await this.usableHost(spec)) && (await presentMemory(monitor)).slots?.modules.length)
           await monitor.run('stop');
-        await sendState(monitor, connection, { folder, signal, beforeLast: () => mirrors.finish() });
+        const send = (): Promise<void> => sendState(monitor, connection, { folder, signal, beforeLast: () => mirrors.finish() });
+        await deadline.limit('memory', memoryOf(spec, await this.usableHost(spec)), send);
       });
     } catch (error) {
       await endMirrors(monitor);
@@ -198,7 +204,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const { folder } = filesOf(this.paths, spec.key);
     await refusePendingChanges(folder, spec);
     await writeFile(join(folder, MOVING), '');
-    await copyDisks(machine.monitor, after, order);
+    await copyDisks(machine.monitor, new DiskMirrors(machine.monitor, machine.process.pid), after, order);
     // The folder with the agent is the former volume's until then.
     machine.needsNewProcess = true;
   }
@@ -214,7 +220,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   async goOnHere(spec: InstanceSpec): Promise<InstanceHandle | undefined> {
     const machine = await this.machines.find(spec);
     if (machine === undefined) return undefined;
-    if (!(await machine.isReadyToGoOn())) {
+    if (!machine.takeArrival()) {
       if (!(await this.isMoving(spec))) return { pid: machine.process.pid };
       await cancelTransfer(machine.monitor);
       await endMirrors(machine.monitor);
@@ -261,12 +267,11 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await setFirstLimits(machine, spec, host);
       await this.proxies.follow(spec.key, process, spec.proxies);
       const devices = saved !== undefined && 'disks' in saved ? saved.disks : [];
-      const arriving =
-        accept === undefined ? undefined : await receiveDisks(machine.monitor, folder, { disks: spec.disks ?? [], devices, accept });
-      if (saved !== undefined) await receiveMemory(machine.monitor, saved, signal);
+      const load = async (): Promise<void> => (saved === undefined ? undefined : receiveMemory(machine.monitor, saved, signal));
+      await (accept === undefined ? load() : receiveDisks(spec, { devices, accept, signal }, load));
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
-      if (arriving !== undefined) {
-        machine.hasArrived(arriving());
+      if (accept !== undefined) {
+        machine.hasArrived();
         return { pid: process.pid };
       }
       for (const usb of spec.usbs ?? []) await new LiveMachine(machine.monitor, false).addUsb(usb);

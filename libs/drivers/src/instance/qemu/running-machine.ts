@@ -50,7 +50,7 @@ export class RunningMachine {
   private plugging: Promise<void> | undefined;
   /** The guest has the agent's device. An earlier daemon may have died while it was away. */
   private isAgentPlugged = false;
-  private arrival: Promise<boolean> | undefined;
+  private isNewArrival = false;
   private closed = false;
   private readonly health: MachineHealth;
   private settleEnded = (): void => undefined;
@@ -128,19 +128,16 @@ export class RunningMachine {
     this.agentRuns = false;
   }
 
-  /** It has come from another member. @param rest What is left to do before it runs, while both members agree that it does. */
-  hasArrived(rest: Promise<void>): void {
-    this.arrival = rest.then(
-      () => true,
-      () => false,
-    );
+  /** It has come by live migration, and nothing of the transfer is left to end. */
+  hasArrived(): void {
+    this.isNewArrival = true;
   }
 
-  /** @returns Whether it has just arrived, with nothing left to end. Once. */
-  async isReadyToGoOn(): Promise<boolean> {
-    const { arrival } = this;
-    this.arrival = undefined;
-    return (await arrival) ?? false;
+  /** @returns Whether it has just arrived. True only once. */
+  takeArrival(): boolean {
+    const { isNewArrival } = this;
+    this.isNewArrival = false;
+    return isNewArrival;
   }
 
   /** Stops watching. The machine goes on. */
