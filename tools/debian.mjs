@@ -156,24 +156,60 @@ export function stockLxd(cache, say = console.log) {
 }
 
 /**
+ * The QEMU of a newer Debian, with its libraries, for x86_64 and arm64 guests. Firmware stays that of this machine.
+ * @param {string} cache @param {string} suite
+ * @returns {string | undefined} A directory with its programs, for the front of PATH.
+ */
+export function newerQemu(cache, suite, say = console.log) {
+  const [root, programs, state] = ['root', 'bin', 'apt'].map((name) => join(cache, `qemu-${suite}`, name));
+  if (existsSync(join(programs, 'qemu-system-x86_64'))) return programs;
+  say(`Fetching QEMU from ${suite} (unpacked beside the tests, not installed)`);
+  const packages = ['qemu-system-x86', 'qemu-system-arm', 'qemu-utils', 'qemu-system-modules-spice'];
+  if (process.arch !== 'x64' || !unpack(packages, { root, state, suites: [suite], withDependencies: true }, say)) return undefined;
+  rmSync(state, { recursive: true });
+  mkdirSync(programs, { recursive: true });
+  const lib = join(root, 'usr/lib/x86_64-linux-gnu');
+  const data = ['share/qemu', 'share/seabios', 'lib/ipxe/qemu'].map((path) => `-L '${root}/usr/${path}'`).join(' ');
+  for (const name of ['qemu-nbd', 'qemu-system-aarch64', 'qemu-system-x86_64']) {
+    const start = `'${lib}/ld-linux-x86-64.so.2' --library-path '${lib}:${lib}/pulseaudio' '${root}/usr/bin/${name}'`;
+    const script = `#!/bin/sh\nQEMU_MODULE_DIR='${lib}/qemu' exec ${start} ${name.includes('system') ? data : ''} "$@"\n`;
+    writeFileSync(join(programs, name), script, { mode: 0o755 });
+  }
+  return programs;
+}
+
+/**
  * Unpacks packages of other suites below `root`, with apt's lists and downloads in `state`: the machine's own stay as they are.
  * The first suite is preferred. @returns Whether all of them could be had.
+ * @param {string[]} packages
+ * @param {{ root: string, state: string, suites: string[], architecture?: string, withDependencies?: boolean }} place
  */
-function unpack(packages, { root, state, suites }, say) {
+export function unpack(packages, { root, state, suites, architecture, withDependencies = false }, say) {
   mkdirSync(join(state, 'lists/partial'), { recursive: true });
   mkdirSync(join(state, 'debs/partial'), { recursive: true });
   writeFileSync(join(state, 'sources.list'), suites.map((suite) => `deb ${debianMirror()} ${suite} main\n`).join(''));
+  writeFileSync(join(state, 'status'), '');
   const settings = {
     'Dir::Etc::sourcelist': join(state, 'sources.list'),
     'Dir::Etc::sourceparts': '-',
     'Dir::State::lists': join(state, 'lists'),
     'APT::Sandbox::User': 'root',
+    ...(architecture === undefined ? {} : { 'APT::Architecture': architecture, 'APT::Architectures': architecture }),
+    // Where nothing counts as installed, apt fetches every dependency, libc included.
+    ...(withDependencies
+      ? { 'Dir::State::status': join(state, 'status'), 'Dir::Cache': state, 'Dir::Cache::archives': join(state, 'debs') }
+      : {}),
   };
   const options = Object.entries(settings).flatMap(([key, value]) => ['-o', `${key}=${value}`]);
   const get = (args) => spawnSync('apt-get', [...options, '-q', ...args], { cwd: join(state, 'debs'), encoding: 'utf8' });
   get(['update']);
   for (const name of packages) {
-    const result = get(['download', '-t', suites[0], name]);
+    const result = get([
+      ...(withDependencies ? ['install', '--download-only', '--no-install-recommends', '-y'] : ['download']),
+      '-t',
+      suites[0],
+      name,
+    ]);
     if (result.status !== 0) {
       say(`The stock packages cannot be had: ${result.stderr.trim().split('\n').at(-1)}`);
       rmSync(root, { recursive: true, force: true });
@@ -181,7 +217,7 @@ function unpack(packages, { root, state, suites }, say) {
     }
   }
   mkdirSync(root, { recursive: true });
-  const isWanted = (name) => name.endsWith('.deb') && packages.includes(name.split('_')[0]);
+  const isWanted = (name) => name.endsWith('.deb') && (withDependencies || packages.includes(name.split('_')[0]));
   for (const deb of readdirSync(join(state, 'debs')).filter(isWanted)) spawnSync('dpkg-deb', ['-x', join(state, 'debs', deb), root]);
   return true;
 }

@@ -15,6 +15,7 @@ import {
   ensureSubordinateIds,
   isDebian,
   isRoot,
+  newerQemu,
   RUN_PACKAGES,
   stockClient70,
   stockIncus,
@@ -48,6 +49,13 @@ const totals = { passed: 0, failed: 0, skipped: [], pending: {}, unsteady: [], s
  */
 const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh', 'tools/own-network.sh'];
 
+/** Stages that repeat the tests of VMs, by the Debian suite that has this version. */
+const NEWER_QEMU = { 'qemu-10': 'trixie', 'qemu-11': 'forky' };
+const VM_TESTS = [
+  ...['virtual-machines', 'machine-life', 'machine-moves', 'machine-nvram-nbd'].map((name) => `test/system/${name}.test.ts`),
+  ...['vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`),
+];
+
 const STAGES = [
   { name: 'build', fast: true, run: () => command(['npm', 'run', '--silent', 'build']) },
   { name: 'types', fast: true, run: () => command([process.execPath, 'node_modules/typescript/bin/tsc', '-b']) },
@@ -63,6 +71,11 @@ const STAGES = [
   { name: 'system', fast: false, needsRoot: true, jobs: () => files('test/system'), needs: () => images },
   // Too slow for every change: `npm run test:release`.
   { name: 'release', onRequest: true, needsRoot: true, jobs: () => files('test/release'), needs: () => debianMachine },
+  ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
+    ...{ name, onRequest: true, needsRoot: true, needs: () => debianMachine },
+    jobs: () => VM_TESTS.filter((file) => file.includes(match ?? '')).map((file) => ['--runTestsByPath', file]),
+    path: () => newerQemu(cache, suite),
+  })),
 ];
 
 /** Undefined also while it is being prepared, which starts programs. */
@@ -72,7 +85,7 @@ stock = await prepare();
 const isAsked = ({ name, fast: isFast, onRequest }) => (only === undefined ? !onRequest && (!fast || isFast) : only.includes(name));
 const images = STAGES.some((stage) => stage.needsRoot && isAsked(stage)) ? makeImages() : undefined;
 const machines = STAGES.some((stage) => stage.name === 'installed' && isAsked(stage)) ? makeMachines() : undefined;
-const debianMachine = only?.includes('release') ? images.then(() => make('test/fixtures/images/debian-machine.mjs')) : undefined;
+const debianMachine = STAGES.some((stage) => stage.onRequest && isAsked(stage)) ? makeReleaseGuests() : undefined;
 const jobs = [];
 for (const stage of STAGES) {
   if (!isAsked(stage)) continue;
@@ -139,6 +152,16 @@ async function makeMachines() {
   await make('test/installed/released.mjs');
 }
 
+async function makeReleaseGuests() {
+  await images;
+  if (!isDebianRoot) return;
+  ensurePackages(['qemu-system-arm', 'qemu-efi-aarch64']);
+  for (const [name, suite] of Object.entries(NEWER_QEMU))
+    if (newerQemu(cache, suite) === undefined) throw new Error(`${name} cannot be had`);
+  await make('tools/virtual-machine-image.mjs', '--arm64');
+  if (only.includes('release')) await make('test/fixtures/images/debian-machine.mjs');
+}
+
 async function make(...script) {
   if (!isDebianRoot) return;
   const maker = spawn(process.execPath, script, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'], env: environment() });
@@ -187,7 +210,7 @@ async function inLanes(jobs) {
       const { stage, args } = job;
       await stage.needs?.();
       if (!starts.has(stage)) starts.set(stage, Date.now());
-      const result = await jest(stage.name, args);
+      const result = await jest(stage, args);
       if (!fast && result.failed > 0 && result.files.length > 0) broken.push({ stage, result });
       else count(stage.name, result);
       left.set(stage, left.get(stage) - 1);
@@ -195,7 +218,7 @@ async function inLanes(jobs) {
     }
   };
   await Promise.all(Array.from({ length: LANES }, lane));
-  for (const { stage, result } of broken) count(stage.name, await again(stage.name, result, broken.length));
+  for (const { stage, result } of broken) count(stage.name, await again(stage, result, broken.length));
 }
 
 function seconds(since) {
@@ -206,10 +229,10 @@ function seconds(since) {
  * A file that failed beside another one is repeated alone, once, and named at the end whatever comes of it: what is unsteady has
  * to be mended, but says less about a change than what always fails. See docs/decisions/0016-unsteady-tests.md.
  */
-async function again(project, first, brokenFiles) {
+async function again(stage, first, brokenFiles) {
   if (brokenFiles > MOST_REPEATED) return first;
   console.log(`Once more, alone: ${first.files.join(', ')}`);
-  const second = await jest(project, ['--runTestsByPath', ...first.files]);
+  const second = await jest(stage, ['--runTestsByPath', ...first.files]);
   if (second.failed > 0) return first;
   totals.unsteady.push(...first.files);
   return { ...first, passed: first.passed + first.failed, failed: 0 };
@@ -231,14 +254,15 @@ function count(project, { passed, failed, pending }) {
 }
 
 /** Resolves to how many tests passed, failed and were skipped, and the files with failures. */
-async function jest(project, extra, triesLeft = 2) {
+async function jest(stage, extra, triesLeft = 2) {
+  const project = stage.name;
   const report = join(reports, `${project}-${randomUUID()}.json`);
   const args = [
     '--experimental-vm-modules',
     '--disable-warning=ExperimentalWarning',
     'node_modules/jest/bin/jest.js',
     '--selectProjects',
-    project,
+    ...(project in NEWER_QEMU ? ['system', 'release'] : [project]),
     '--passWithNoTests',
     '--verbose=false',
     '--runInBand',
@@ -246,10 +270,10 @@ async function jest(project, extra, triesLeft = 2) {
     `--outputFile=${report}`,
     ...extra,
   ];
-  const { status, signal, isStuck } = await run([process.execPath, ...args], report);
+  const { status, signal, isStuck } = await run([process.execPath, ...args], report, stage.path?.());
   if (signal === 'SIGSEGV' && triesLeft > 0) {
     console.log(`Node itself crashed (${signal}) while it ran tests of ${project}: once more`);
-    return jest(project, extra, triesLeft - 1);
+    return jest(stage, extra, triesLeft - 1);
   }
   if (!existsSync(report)) return { passed: 0, failed: 1, pending: 0, files: [] };
   const result = JSON.parse(readFileSync(report, 'utf8'));
@@ -268,10 +292,12 @@ async function jest(project, extra, triesLeft = 2) {
 /**
  * What it says comes in one piece when it has ended: another one runs beside it.
  * @param report Written when the tests are over. What goes on much longer waits for something that a test has left open.
+ * @param path A directory whose programs come before those of the machine.
  */
-async function run(command, report) {
+async function run(command, report, path) {
   const [program, ...args] = !fast && isDebianRoot ? [...OWN_NETWORK, ...command] : command;
-  const child = spawn(program, args, { cwd: root, stdio: ['ignore', 'ignore', 'pipe'], env: environment() });
+  const env = { ...environment(), ...(path === undefined ? {} : { PATH: `${path}:${process.env.PATH}` }) };
+  const child = spawn(program, args, { cwd: root, stdio: ['ignore', 'ignore', 'pipe'], env });
   const said = [];
   child.stderr.on('data', (chunk) => said.push(chunk));
   let isStuck = false;

@@ -1,5 +1,5 @@
 /**
- * Makes a small virtual machine from Debian's kernel and its static BusyBox, for the tests: `virtual-machine-image.mjs [FOLDER]`
+ * Makes a small virtual machine from Debian's kernel and its static BusyBox, for the tests: `virtual-machine-image.mjs [--arm64] [FOLDER]`
  * fills FOLDER (default: in the cache of the tests) unless that was done before, and prints one line of JSON:
  *
  *   kernel, initrd   to be booted directly, the fastest way
@@ -24,7 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { stockAgent } from './debian.mjs';
+import { stockAgent, unpack as unpackForeign } from './debian.mjs';
 import { packReproducibly } from './reproducible-tar.mjs';
 
 /** Higher whenever the result changes. */
@@ -34,10 +34,13 @@ const MODULES = [
   ...['vmw_vsock_virtio_transport', 'virtiofs', '9p', '9pnet_virtio', 'nvme', 'xhci-pci', 'usb-storage', 'uas'],
   ...['sd_mod', 'sr_mod', 'cdrom', 'isofs', 'vfat', 'nls_ascii', 'nls_cp437', 'nls_utf8', 'ext4', 'button', 'evdev'],
 ];
-const COMMAND_LINE = 'console=tty0 console=ttyS0 quiet no_timer_check';
+const isArm = process.argv.includes('--arm64');
+const ARCHITECTURE = isArm ? 'aarch64' : 'x86_64';
+const COMMAND_LINE = isArm ? 'console=ttyAMA0 quiet' : 'console=tty0 console=ttyS0 quiet no_timer_check';
 
 const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
-const target = process.argv[2] ?? join(cache, `virtual-machine-r${RECIPE}`);
+const target =
+  process.argv.slice(2).find((word) => word !== '--arm64') ?? join(cache, `virtual-machine${isArm ? '-arm64' : ''}-r${RECIPE}`);
 const record = join(target, 'files.json');
 
 const run = (program, ...args) => execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], maxBuffer: 1 << 26 });
@@ -56,7 +59,7 @@ if (!existsSync(record)) {
 console.log(readFileSync(record, 'utf8').trim());
 
 function make(work) {
-  const packages = unpack(work, [kernelPackage(), 'systemd-boot-efi']);
+  const packages = isArm ? unpackArm(work) : unpack(work, [kernelPackage(), 'systemd-boot-efi']);
   const kernel = join(work, 'vmlinuz');
   copyFileSync(
     join(
@@ -67,23 +70,27 @@ function make(work) {
     kernel,
   );
   const initrd = makeInitrd(work, packages);
-  const disk = makeDisk(work, { kernel, initrd, stub: join(packages, 'usr/lib/systemd/boot/efi/linuxx64.efi.stub') });
+  const loaders = join(packages, 'usr/lib/systemd/boot/efi');
+  const boot = isArm
+    ? withBootLoader(work, { kernel, initrd, loader: join(loaders, 'systemd-bootaa64.efi') })
+    : asOneProgram(work, { kernel, initrd, stub: join(loaders, 'linuxx64.efi.stub') });
+  const disk = makeDisk(work, boot);
   const rootfs = join(work, 'rootfs.img');
   run('qemu-img', 'convert', '-c', '-O', 'qcow2', disk, rootfs);
   const metadata = {
-    architecture: 'x86_64',
+    architecture: ARCHITECTURE,
     creation_date: 1_700_000_000,
-    properties: { architecture: 'x86_64', description: 'Small virtual machine', name: 'tiny', os: 'BusyBox', type: 'disk-kvm.img' },
+    properties: { architecture: ARCHITECTURE, description: 'Small virtual machine', name: 'tiny', os: 'BusyBox', type: 'disk-kvm.img' },
   };
   // JSON is YAML.
   writeFileSync(join(work, 'metadata.yaml'), JSON.stringify(metadata));
   packReproducibly(work, join(work, 'metadata.tar'), ['metadata.yaml']);
   packReproducibly(work, join(work, 'image.tar'), ['metadata.yaml', 'rootfs.img']);
-  rmSync(packages, { recursive: true });
-  const agent = stockAgent(cache, console.error);
+  const agent = isArm ? join(packages, 'usr/libexec/incus/incus-agent') : stockAgent(cache, console.error);
   if (agent === undefined) throw new Error('the package incus-agent is missing');
   mkdirSync(join(work, 'agents'));
-  copyFileSync(agent, join(work, 'agents/incus-agent.linux.x86_64'));
+  copyFileSync(agent, join(work, `agents/incus-agent.linux.${ARCHITECTURE}`));
+  rmSync(packages, { recursive: true });
   const files = {
     kernel: 'vmlinuz',
     initrd: 'initrd.gz',
@@ -118,12 +125,27 @@ function unpack(work, packages) {
   return tree;
 }
 
+/** @returns The folder with the packages for arm64. */
+function unpackArm(work) {
+  const [root, state] = [join(work, 'packages'), join(work, 'apt')];
+  const fetch = (names, suite) => {
+    if (!unpackForeign(names, { root, state, suites: [suite], architecture: 'arm64' }, console.error))
+      throw new Error(`no ${names} for arm64`);
+  };
+  fetch(['linux-image-arm64', 'systemd-boot-efi', 'busybox-static'], 'bookworm');
+  const current = readdirSync(join(state, 'debs')).find((name) => name.startsWith('linux-image-arm64_'));
+  fetch([run('dpkg-deb', '--field', join(state, 'debs', current), 'Depends').split(' ')[0]], 'bookworm');
+  fetch(['incus-agent'], 'bookworm-backports');
+  rmSync(state, { recursive: true });
+  return root;
+}
+
 /** BusyBox, the modules above with what they need, and init.sh as the first process. */
 function makeInitrd(work, packages) {
   const root = join(work, 'root');
   for (const folder of ['bin', 'dev', 'etc', 'mnt', 'proc', 'sys', 'tmp', 'usr/share/udhcpc'])
     mkdirSync(join(root, folder), { recursive: true });
-  const busybox = ['/bin/busybox', '/usr/bin/busybox'].find(existsSync);
+  const busybox = ['/bin/busybox', '/usr/bin/busybox'].map((path) => (isArm ? join(packages, path) : path)).find(existsSync);
   if (busybox === undefined) throw new Error('busybox is not installed');
   copyFileSync(busybox, join(root, 'bin/busybox'));
   const version = readdirSync(join(packages, 'lib/modules'))[0];
@@ -149,8 +171,17 @@ function makeInitrd(work, packages) {
   return initrd;
 }
 
-/** Kernel, initrd and command line in one program for UEFI, on a disk that is one FAT file system: no partitions, no boot loader. */
-function makeDisk(work, { kernel, initrd, stub }) {
+/** Debian's objcopy for x86 cannot write programs for arm64. @returns The folder with the files of the disk. */
+function withBootLoader(work, { kernel, initrd, loader }) {
+  const boot = join(work, 'boot');
+  for (const folder of ['EFI/BOOT', 'loader/entries']) mkdirSync(join(boot, folder), { recursive: true });
+  for (const [name, file] of Object.entries({ 'EFI/BOOT/BOOTAA64.EFI': loader, kernel, initrd })) copyFileSync(file, join(boot, name));
+  writeFileSync(join(boot, 'loader/entries/guest.conf'), `linux /kernel\ninitrd /initrd\noptions ${COMMAND_LINE}\n`);
+  return boot;
+}
+
+/** Kernel, initrd and command line in one program for UEFI. @returns The folder with the files of the disk. */
+function asOneProgram(work, { kernel, initrd, stub }) {
   writeFileSync(join(work, 'cmdline'), COMMAND_LINE);
   const sections = [
     ['.osrel', '/etc/os-release', 0x20000],
@@ -158,20 +189,26 @@ function makeDisk(work, { kernel, initrd, stub }) {
     ['.linux', kernel, 0x2000000],
     ['.initrd', initrd, 0x3000000],
   ];
-  const program = join(work, 'BOOTX64.EFI');
+  const boot = join(work, 'boot');
+  mkdirSync(join(boot, 'EFI/BOOT'), { recursive: true });
   const options = sections.flatMap(([name, file, at]) => [
     '--add-section',
     `${name}=${file}`,
     '--change-section-vma',
     `${name}=0x${at.toString(16)}`,
   ]);
-  run('objcopy', ...options, stub, program);
-  const disk = join(work, 'disk.img');
-  run('truncate', '-s', `${Math.ceil(statSync(program).size / 2 ** 20) + 8}M`, disk);
-  run('mkfs.vfat', '-n', 'GUEST', disk);
-  run('mmd', '-i', disk, '::/EFI', '::/EFI/BOOT');
-  run('mcopy', '-i', disk, program, '::/EFI/BOOT/');
-  rmSync(program);
+  run('objcopy', ...options, stub, join(boot, 'EFI/BOOT/BOOTX64.EFI'));
   rmSync(join(work, 'cmdline'));
+  return boot;
+}
+
+/** One FAT file system, without partitions. */
+function makeDisk(work, boot) {
+  const disk = join(work, 'disk.img');
+  const bytes = readdirSync(boot, { recursive: true }).reduce((sum, name) => sum + statSync(join(boot, name)).size, 0);
+  run('truncate', '-s', `${Math.ceil(bytes / 2 ** 20) + 8}M`, disk);
+  run('mkfs.vfat', '-n', 'GUEST', disk);
+  run('mcopy', '-s', '-i', disk, ...readdirSync(boot).map((name) => join(boot, name)), '::/');
+  rmSync(boot, { recursive: true });
   return disk;
 }

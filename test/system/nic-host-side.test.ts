@@ -65,7 +65,7 @@ test('a container whose host_name is taken leaves the interface of the host alon
 
 test('the tap device of a VM ignores router advertisements, and takes no name that the host has', async () => {
   const nics = new MachineNics(work, '.');
-  const options = { isInKernel: false, firstDescriptor: 3, isArriving: false };
+  const options = { isInKernel: false, firstDescriptor: 3, queuesOf: () => 2, isArriving: false };
   const nic: NicSpec = {
     device: 'n',
     kind: 'p2p',

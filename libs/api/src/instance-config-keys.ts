@@ -22,6 +22,7 @@ import {
   oneOf,
   optional,
 } from './value-checks.js';
+import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 
 export interface InstanceConfigKey {
   /** Which instances have it. Profiles may set all of them. */
@@ -220,11 +221,17 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'security.sev.policy.es': vm(optional(isBool)),
   'security.sev.session.dh': vm(anything),
   'security.sev.session.data': vm(anything),
+  [VM_HARDWARE_KEY]: any(optional(oneOf(...VM_HARDWARE))),
   'agent.nic_config': vm(optional(isBool)),
   'volatile.apply_nvram': vm(optional(isBool)),
   'volatile.vm.definition': vm(anything),
   'volatile.vsock_id': vm(optional(isInt64)),
 };
+
+const pciePort: Check = (value) =>
+  /^\d*$/.test(value) && Number(value) <= LAST_PCIE_PORT
+    ? undefined
+    : `Invalid port ${quote(value)}: must be a number up to ${LAST_PCIE_PORT}`;
 
 /** Ends of the names of `volatile.<device>.*`. */
 const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
@@ -248,6 +255,7 @@ const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
     '.last_state.vf.spoofcheck',
     '.last_state.vf.vlan',
   ].map((suffix): readonly [string, Check] => [suffix, anything]),
+  ['.bus', pciePort],
 ];
 
 /** What Linux can limit a process in, by the names of getrlimit(2). One that LXC does not know would keep the instance from starting. */

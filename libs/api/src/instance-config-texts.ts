@@ -62,6 +62,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'security.sev.session.dh': undefined,
   'volatile.apply_nvram': undefined,
   'volatile.vm.definition': undefined,
+  'image.vm_hardware': ['Server whose PCI addresses and disk identifiers the guest of a VM knows, such as `lxd`. A takeover sets it.'],
   'volatile.vsock_id': ['Address of the machine for connections with its host.'],
 
   'limits.cpu.allowance': ['Share of the CPU time: `50%` limits it while the host is busy, `25ms/100ms` always.', '`100%`'],
@@ -144,6 +145,7 @@ export const INSTANCE_PATTERN_TEXTS: KeyTexts = {
   'linux.sysctl.*': ['Kernel setting in the container, such as `linux.sysctl.net.ipv4.ip_forward=1`.'],
   'user.*': ['Free for your own notes. Lists can be filtered by it.'],
   'volatile.*.host_name': ['Name of the network device on the host.'],
+  'volatile.*.bus': ['PCI Express port of a device of a VM, as LXD records it.'],
   'volatile.*.hwaddr': ['MAC address that the network device was given.'],
   'volatile.*.name': ['Name that the network device was given in the instance.'],
 };

@@ -9,7 +9,7 @@ import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { GROUP_KEY } from './placement-facts.js';
 
 /** They identify an instance to its guest, and give it nothing else. */
-const IDENTITY = /^volatile\.(uuid|uuid\.generation|cloud-init\.instance-id|[^.]+\.name)$/;
+const IDENTITY = /^volatile\.(uuid|uuid\.generation|cloud-init\.instance-id|[^.]+\.(name|bus))$/;
 
 function forbidden(project: ProjectRecord, type: InstanceType, trusted: ConfigMap, config: ConfigMap): string[] {
   const groups = allowedGroups(project.config);

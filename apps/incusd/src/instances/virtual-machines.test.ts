@@ -8,6 +8,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../test/fixtures/hardware.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { Patches } from '../storage/patches.js';
 
 const GiB = 1024 ** 3;
 const MACHINE = { type: 'virtual-machine', source: { type: 'none' } };
@@ -184,4 +185,17 @@ test('hardware of the host reaches the driver, and keeps the instance from savin
   );
   const relay = { web: { type: 'proxy', listen: 'tcp:127.0.0.1:80', connect: 'tcp:127.0.0.1:80' } };
   expect(await create('h3', { devices: relay })).toContain('Only NAT mode is supported for proxies on VM instances');
+});
+
+test('after an upgrade, VMs that ran on the first release keep its layout where it differs, and so do their snapshots', async () => {
+  const small = { devices: { root: { type: 'disk', path: '/', pool: 'pool', size: '1MiB' } } };
+  const windows = { ...small, config: { 'image.os': 'Windows' } };
+  expect(await create('plain', { ...small, start: true })).toBe('');
+  expect(await create('unused', windows)).toBe('');
+  expect(await create('windows', { ...windows, start: true })).toBe('');
+  expect(await result(slice.ask('POST', '/1.0/instances/windows/snapshots', { name: 's' }))).toBe('');
+  slice.local.connection.run("DELETE FROM patches WHERE name = 'x_vm_hardware'");
+  await slice.get(Patches).start();
+  const found = await Promise.all(['plain', 'unused', 'windows', 'windows/snapshots/s'].map(shown));
+  expect(found.map(({ config }) => config['image.vm_hardware'])).toEqual([undefined, undefined, 'incus-ts-1', 'incus-ts-1']);
 });

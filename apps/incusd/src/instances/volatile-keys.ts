@@ -85,10 +85,10 @@ interface DeviceNames {
 
 /** `volatile.DEVICE.*` of a device that is gone, or is no interface any more. */
 function isStale(key: string, { detached, devices, nics }: DeviceNames): boolean {
-  const [, device, field] = /^volatile\.([^.]+)\.(hwaddr|host_name|name|last_state\..*)$/.exec(key) ?? [];
+  const [, device, field] = /^volatile\.([^.]+)\.(hwaddr|host_name|name|bus|last_state\..*)$/.exec(key) ?? [];
   if (device === undefined || field === undefined || ['last_state', 'idmap', 'uuid', 'cloud-init'].includes(device)) return false;
   if (field === 'host_name' && detached.has(device)) return true;
-  return !(field.startsWith('last_state.') ? devices : nics).has(device);
+  return !(field.startsWith('last_state.') || field === 'bus' ? devices : nics).has(device);
 }
 
 /** What cloud-init reads at its first run. */

@@ -1,13 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { repairVolumeSnapshots } from '@incus/db/repositories/instance-descriptions.repository.js';
+import { keepFirstLayout, listVmsOfFirstLayout } from '@incus/db/repositories/vm-hardware.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
 
 /**
- * One-time repairs of a member's state, by Incus' names. Those that the member's own database does not list are carried out
+ * One-time repairs of a member's state, by Incus' names; ours begin with `x_`. Those that the member's own database does not list are carried out
  * at its start; operators remove a name to have a repair done again.
  */
 @Injectable()
@@ -16,6 +17,7 @@ export class Patches {
     // Reservations are made anew from the database whenever a network starts.
     dnsmasq_entries_include_device_name: () => Promise.resolve(),
     storage_missing_snapshot_records: () => this.repairSnapshots(),
+    x_vm_hardware: () => this.keepVmLayouts(),
   };
 
   constructor(
@@ -35,6 +37,12 @@ export class Patches {
         this.log.error({ err: error, patch: name }, 'data patch failed; the next start retries it');
       }
     }
+  }
+
+  private async keepVmLayouts(): Promise<void> {
+    // Most members have no such VM, and must not wait for a quorum at their start.
+    if (this.store.readNow((view) => listVmsOfFirstLayout(view, this.thisMember.id)).length === 0) return;
+    await this.store.transaction(async (tx) => keepFirstLayout(tx, this.thisMember.id));
   }
 
   private async repairSnapshots(): Promise<void> {

@@ -18,7 +18,7 @@ function converted(kind: 'lxd' | 'incus', config: Config, more = ''): { readonly
   const rows = Object.entries(config).map(([key, value]) => `INSERT INTO config (key, value) VALUES ('${key}', '${value}');`);
   const source = SourceDatabase.fromDump(`CREATE TABLE config (id INTEGER PRIMARY KEY, key TEXT, value TEXT); ${rows.join('')} ${more}`);
   const file = join(folder, 'taken.db');
-  const findings = convert(file, source, { kind, dir: '/var/lib/source', isClustered: false }, '/var/lib/incus');
+  const findings = convert(file, source, { kind, version: '', dir: '/var/lib/source', isClustered: false }, '/var/lib/incus');
   const taken = Connection.open(file, { readonly: true });
   const stored = taken.all<{ key: string; value: string }>('SELECT key, value FROM config');
   taken.close();

@@ -59,6 +59,17 @@ function converted(dump: string, version: string): { readonly taken: Connection;
   return { taken: Connection.open(file, { readonly: true }), said: findings.map(({ kind, about, what }) => `${kind}: ${about} ${what}`) };
 }
 
+test('a VM of LXD keeps its hardware and its PCI ports', () => {
+  const vm = `INSERT INTO instances SELECT 8, 1, 'vm', 2, 1, 0, creation_date, 0, last_use_date, '', 1, expiry_date FROM instances;
+    INSERT INTO instances_config VALUES (9, 8, 'volatile.eth0.bus', '6');`;
+  const { taken } = converted(LXD_4 + vm, '4.0.8');
+  const keys = taken.all(
+    "SELECT instance_id AS id, value FROM instances_config WHERE key IN ('image.vm_hardware', 'volatile.eth0.bus') ORDER BY key",
+  );
+  taken.close();
+  expect(keys).toEqual(['lxd', '6'].map((value) => ({ id: 8, value })));
+});
+
 test('rows of LXD 4.0 get what later versions added', () => {
   const { taken, said } = converted(LXD_4, '4.0.9');
   expect(taken.all('SELECT id, name, creation_date, last_use_date, expiry_date, description FROM instances')).toEqual([

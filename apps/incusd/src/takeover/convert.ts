@@ -9,6 +9,7 @@ import { ROUND_TABLE } from './cluster-round.js';
 import { change, type Finding, obstacle } from './finding.js';
 import { upgradeRows } from './older-versions.js';
 import type { SourceServer } from './source-server.js';
+import { keepVmHardware } from './vm-hardware.js';
 
 /** Tables of a source that need no successor: work that was under way, how its cluster was put together, and what `access-rules.ts` reads. */
 const FORGOTTEN =
@@ -29,7 +30,7 @@ const FEATURES: Readonly<Record<string, string>> = {
 export function convert(
   file: string,
   source: SourceDatabase,
-  server: Pick<SourceServer, 'kind' | 'dir' | 'isClustered'>,
+  server: Pick<SourceServer, 'kind' | 'version' | 'dir' | 'isClustered'>,
   dir: string,
   finish: (taken: Connection) => void = () => undefined,
 ): Finding[] {
@@ -40,6 +41,7 @@ export function convert(
       keepDomains(taken);
     }
     findings.push(...carryAccessRules(taken, source, server.kind), ...adjustKeys(taken), ...adjustRoles(taken));
+    keepVmHardware(taken, source, server);
     adjustPaths(taken, server.dir, dir);
     adjustProjects(taken);
     forgetShifts(taken);

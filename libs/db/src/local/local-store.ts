@@ -63,7 +63,7 @@ const migrations: readonly Migration[] = [
  * Incus' names for one-time repairs of a member's state. A new installation needs none, so all count as applied; tools
  * look here to see which state a member is in.
  */
-const PATCHES = ['dnsmasq_entries_include_device_name', 'storage_missing_snapshot_records'];
+const PATCHES = ['dnsmasq_entries_include_device_name', 'storage_missing_snapshot_records', 'x_vm_hardware'];
 
 /** Where this member's part of the cluster's log is. */
 export interface LogPlace {

@@ -17,7 +17,7 @@ test('options are shown as in files of QEMU, and stay as they were written while
     { name: 'device "p0"', entries: { driver: 'pcie-root-port', chassis: '0', multifunction: 'on' } },
     { name: 'device "gpu"', entries: { driver: 'virtio-vga', bus: 'p0' } },
   ]);
-  expect(joinCommand({ words: rest, sections }, words)).toEqual(words);
+  expect(joinCommand({ words: rest, sections }, words)).toEqual([...words.slice(3), ...rest]);
 });
 
 test('a machine is described as in a file of QEMU', () => {
@@ -34,12 +34,11 @@ test('a machine is described as in a file of QEMU', () => {
   expect(configText(words.slice(3, 7)).trim()).toBe(lines.join('\n'));
 });
 
-test('a changed device is written as the others are: QEMU makes those in JSON last', () => {
-  const { words: rest, sections } = splitCommand(words);
+test('changed and new sections are written as text, before the words that may refer to them', () => {
+  const { sections } = splitCommand(words);
   const changed = sections.map((one) => (one.name === 'device "gpu"' ? { ...one, entries: { driver: 'VGA', bus: 'p0' } } : one));
   const more = { name: 'audiodev "snd0"', entries: { driver: 'none' } };
-  expect(joinCommand({ words: rest, sections: [...changed, more] }, words).slice(-6)).toEqual([
-    ...['-device', 'driver=pcie-root-port,chassis=0,multifunction=on,id=p0'],
-    ...['-device', 'driver=VGA,bus=p0,id=gpu', '-audiodev', 'driver=none,id=snd0'],
+  expect(joinCommand({ words: ['-set', 'device.gpu.vgamem_mb=64'], sections: [...changed, more] }, words).slice(-6)).toEqual([
+    ...['-device', 'driver=VGA,bus=p0,id=gpu', '-audiodev', 'driver=none,id=snd0', '-set', 'device.gpu.vgamem_mb=64'],
   ]);
 });

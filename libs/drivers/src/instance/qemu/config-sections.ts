@@ -1,31 +1,22 @@
 import type { ConfigSection, QemuCommand } from '../start-stages.js';
-import { escaped, type Words } from './qemu-options.js';
-import { optionOf, optionsIn, partsOf } from './raw-config.js';
+import { entriesOf, type Option, optionsIn, optionWith } from './option-entries.js';
+import type { Words } from './qemu-options.js';
+import { optionOf } from './raw-config.js';
 
-/** Options that QEMU also reads from files: the name of their sections, and that of their first value, which may go without. */
-const GROUPS: Readonly<Record<string, { readonly group: string; readonly first: string }>> = {
-  '-machine': { group: 'machine', first: 'type' },
-  '-m': { group: 'memory', first: 'size' },
-  '-smp': { group: 'smp-opts', first: 'cpus' },
-  '-boot': { group: 'boot-opts', first: 'order' },
-  '-global': { group: 'global', first: '' },
-  '-chardev': { group: 'chardev', first: 'backend' },
-  '-fsdev': { group: 'fsdev', first: 'fsdriver' },
-  '-object': { group: 'object', first: 'qom-type' },
-  '-device': { group: 'device', first: 'driver' },
-};
+/** The sections that stock Incus keeps in QEMU's configuration file, by their options. */
+const GROUPS: ReadonlyMap<string, string> = new Map(
+  ['machine', 'memory', 'smp-opts', 'boot-opts', 'global', 'numa', 'drive', 'chardev', 'fsdev', 'tpmdev', 'object', 'device'].map(
+    (group) => [optionOf(group), group],
+  ),
+);
 
 /** @param words Without QEMU's own name. */
 export function splitCommand(words: Words): QemuCommand {
-  const sections: ConfigSection[] = [];
-  const rest: string[] = [];
-  for (const option of optionsIn(words)) {
-    const [name, value = ''] = option;
-    const group = GROUPS[name];
-    if (group === undefined) rest.push(...option);
-    else sections.push(sectionOf(group, value));
-  }
-  return { words: rest, sections };
+  const options = optionsIn(words);
+  return {
+    words: options.filter((option) => sectionOf(option) === undefined).flat(),
+    sections: options.flatMap((option) => sectionOf(option) ?? []),
+  };
 }
 
 /** As QEMU's configuration files and `raw.qemu.conf` have them. @param words Without QEMU's own name. */
@@ -36,51 +27,36 @@ export const configText = (words: Words): string =>
     )
     .join('\n');
 
-/** @param before What {@link splitCommand} got: options that are still the same stay as they were written. */
+/**
+ * The sections come first, as on stock: `-set` and `-device` among the words refer to them.
+ * @param before What {@link splitCommand} got: options that are still the same stay as they were written.
+ */
 export function joinCommand({ words, sections }: QemuCommand, before: Words): Words {
   const known = new Map<string, Words>();
   for (const option of optionsIn(before)) {
-    const group = GROUPS[option[0]];
-    if (group !== undefined) known.set(textOf(sectionOf(group, option[1] ?? '')), option);
+    const section = sectionOf(option);
+    if (section !== undefined) known.set(textOf(section), option);
   }
-  const isDevice = ({ name }: ConfigSection): boolean => /^device\b/.test(name);
-  // QEMU makes devices that are written as JSON after all others, which may need them.
-  if (sections.some((section) => isDevice(section) && !known.has(textOf(section))))
-    for (const section of sections.filter(isDevice)) known.delete(textOf(section));
-  return [...words, ...sections.flatMap((section) => known.get(textOf(section)) ?? wordsOf(section))];
+  return [...sections.flatMap((section) => known.get(textOf(section)) ?? optionOfSection(section)), ...words];
 }
 
 const textOf = ({ name, entries }: ConfigSection): string =>
   JSON.stringify([name, Object.entries(entries).toSorted(([a], [b]) => (a < b ? -1 : 1))]);
 
-function sectionOf({ group, first }: (typeof GROUPS)[string], value: string): ConfigSection {
-  const { id, ...entries } = value.startsWith('{') ? textsOf(JSON.parse(value) as object) : listedIn(group, first, value);
+function sectionOf(option: Option): ConfigSection | undefined {
+  const group = GROUPS.get(option[0]);
+  if (group === undefined) return undefined;
+  const { id, ...entries } = Object.fromEntries(entriesOf(option));
+  // `-global DRIVER.PROPERTY=VALUE`
+  const [key, value] = Object.entries(entries)[0] ?? ['', ''];
+  const [, driver, property] = group === 'global' ? (/^(.*)\.([^.]+)$/.exec(key) ?? []) : [];
+  if (driver !== undefined && property !== undefined) return { name: group, entries: { driver, property, value } };
   return { name: id === undefined ? group : `${group} "${id}"`, entries };
 }
 
-/** As they are written in files. */
-const textsOf = (values: object): Record<string, string> =>
-  Object.fromEntries(
-    Object.entries(values).map(([name, value]: [string, unknown]) => {
-      if (typeof value === 'boolean') return [name, value ? 'on' : 'off'];
-      return [name, typeof value === 'string' ? value : JSON.stringify(value)];
-    }),
-  );
-
-function listedIn(group: string, first: string, value: string): Record<string, string> {
-  const pairs = partsOf(value).map((part) => {
-    const [name = '', ...rest] = part.replaceAll(',,', ',').split('=');
-    return rest.length === 0 ? [first, name] : [name, rest.join('=')];
-  });
-  const [[name = '', text = ''] = []] = pairs;
-  // `-global DRIVER.PROPERTY=VALUE`
-  const [, driver, property] = group === 'global' ? (/^(.*)\.([^.]+)$/.exec(name) ?? []) : [];
-  if (driver !== undefined && property !== undefined) return { driver, property, value: text };
-  return Object.fromEntries(pairs) as Record<string, string>;
-}
-
-function wordsOf({ name, entries }: ConfigSection): Words {
+function optionOfSection({ name, entries }: ConfigSection): Option {
   const [, group = '', id] = /^\s*([\w-]+)(?:\s+"([^"]*)")?\s*$/.exec(name) ?? [];
-  const values = Object.entries(id === undefined ? entries : { ...entries, id });
-  return [optionOf(group), values.map(([key, value]) => `${key}=${escaped(value)}`).join(',')];
+  // Stock leaves out entries without a value.
+  const values = Object.entries(id === undefined ? entries : { ...entries, id }).filter(([, value]) => value !== '');
+  return optionWith(optionOf(group), new Map(values));
 }

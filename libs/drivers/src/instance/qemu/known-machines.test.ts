@@ -11,6 +11,7 @@ import { writeRunRecord } from '../run-record.js';
 import { KnownMachines } from './known-machines.js';
 import { SOCKETS } from './qemu-config.js';
 import { RunningMachine } from './running-machine.js';
+import { AGENT_PORT } from './agent/agent-ports.js';
 
 /** A process that stands for QEMU, and its monitor, which may stand still. */
 class StandingQemu {
@@ -59,7 +60,8 @@ class StandingQemu {
   }
 
   private answer(socket: Socket, { execute, id }: { readonly execute: string; readonly id: number }): void {
-    this.say(socket, { return: execute === 'query-status' ? { status: this.status } : 'STARTED\n', id });
+    const answers: Record<string, unknown> = { 'query-status': { status: this.status }, 'query-chardev': [{ label: AGENT_PORT.id }] };
+    this.say(socket, { return: answers[execute] ?? 'STARTED\n', id });
   }
 
   /** The guest stands still, or runs again. */

@@ -6,7 +6,7 @@ import { descriptorOf } from '../../host/peer-credentials.js';
 import type { DeviceChanges } from '../device-changes.js';
 import { bytesOfDisk } from '../../storage/disk-file.js';
 import type { DiskSpec } from '../disk.js';
-import type { NicSpec } from '../driver.js';
+import type { InstanceSpec, NicSpec } from '../driver.js';
 import type { UsbSpec } from '../host-device.js';
 import type { AgentDevices, QemuObject } from './guest-agents.js';
 import { diskDevice, diskNode, ioThread, ioThreadId, isLimited, isReadonly, needsPort } from './qemu-disks.js';
@@ -14,10 +14,11 @@ import type { ReadyDisk } from './ready-disk.js';
 import { closeFiles, nodeAmong } from './disk-switch.js';
 import { limitDisk } from './live-limits.js';
 import { shareChardev, shareDevice } from './qemu-shares.js';
-import { deviceId, netdevId, nodeName } from './qemu-names.js';
-import { nicDevice, nicNetdev } from './qemu-nics.js';
+import { deviceId, diskIdentity, netdevId, nodeName } from './qemu-names.js';
+import { nicDevice, nicNetdev, queuesFor } from './qemu-nics.js';
 import type { PassedFunction } from './passed-functions.js';
-import type { PcieAddress } from './pcie-ports.js';
+import { presentHardware } from './guest-hardware.js';
+import { fixedPortOf, type PcieAddress, portName } from './pcie-ports.js';
 import { functionDevice, usbDevice, usbId } from './qemu-hardware.js';
 import type { QmpClient } from './qmp-client.js';
 
@@ -37,10 +38,11 @@ interface BlockNode {
 
 /** Devices of a running guest. Files are opened here and handed over: QEMU has no rights to open them. */
 export class LiveMachine {
-  /** @param hasVhostNet The host's kernel can move packets itself. */
+  /** @param hasVhostNet The host's kernel can move packets itself. @param config Of the instance, for `volatile.DEVICE.bus`. */
   constructor(
     private readonly monitor: QmpClient,
     private readonly hasVhostNet: boolean,
+    private readonly config: InstanceSpec['config'] = {},
   ) {}
 
   async addDisk(disk: ReadyDisk): Promise<void> {
@@ -53,7 +55,7 @@ export class LiveMachine {
       await this.monitor.run('blockdev-add', diskNode({ ...disk, path: `/dev/fdset/${set}` }));
       const thread = ioThread(spec);
       if (thread !== undefined) await this.monitor.run('object-add', thread);
-      await this.addDevice(diskDevice(spec, undefined, address));
+      await this.addDevice({ ...diskDevice(spec, undefined, address), ...diskIdentity(spec, (await presentHardware(this.monitor)) ?? {}) });
       if (isLimited(spec.limits)) await this.limitDisk(spec);
     } catch (error) {
       await this.removeDisk(spec);
@@ -84,20 +86,30 @@ export class LiveMachine {
     }
   }
 
-  /** @param tap The open host side, which this closes. */
-  async addNic(spec: NicSpec, tap: number): Promise<void> {
+  /** For a NIC that is about to be added. A VM of the first release keeps to what members of that release can resume. */
+  async queuesFor(nic: NicSpec): Promise<number> {
+    if ((await presentHardware(this.monitor)) === undefined) return 1;
+    return queuesFor(nic, (await this.monitor.run<readonly unknown[]>('query-cpus-fast')).length);
+  }
+
+  /** @param taps The open host side, once for each queue. This closes them. */
+  async addNic(spec: NicSpec, taps: readonly number[]): Promise<void> {
     const { device } = spec;
-    const files = new Map([['tap', tap]]);
+    const vhosts: number[] = [];
+    const give = async (kind: string, files: readonly number[]): Promise<string[]> => {
+      const names = files.map((_file, queue) => `${kind}${queue}-${netdevId(device)}`);
+      for (const [queue, file] of files.entries()) await this.monitor.runWith(file, 'getfd', { fdname: names[queue] });
+      return names;
+    };
     try {
-      if (this.hasVhostNet) files.set('vhost', openSync('/dev/vhost-net', 'r+'));
+      while (this.hasVhostNet && vhosts.length < taps.length) vhosts.push(openSync('/dev/vhost-net', 'r+'));
       const address = spec.bus === 'usb' ? undefined : await this.freePort(device);
-      const nameOf = (kind: string): string => `${kind}-${netdevId(device)}`;
-      for (const [kind, file] of files) await this.monitor.runWith(file, 'getfd', { fdname: nameOf(kind) });
-      const ends = { fd: nameOf('tap'), ...(this.hasVhostNet ? { vhostfd: nameOf('vhost') } : {}) };
-      await this.monitor.run('netdev_add', nicNetdev({ spec, tap: ends, isInKernel: this.hasVhostNet }));
-      await this.addDevice(nicDevice(spec, undefined, address));
+      const tap = { fds: await give('tap', taps), ...(this.hasVhostNet ? { vhostfds: await give('vhost', vhosts) } : {}) };
+      const nic = { spec, tap, queues: taps.length, isInKernel: this.hasVhostNet };
+      await this.monitor.run('netdev_add', nicNetdev(nic));
+      await this.addDevice(nicDevice(nic, undefined, address));
     } finally {
-      for (const file of files.values()) closeSync(file);
+      for (const file of [...taps, ...vhosts]) closeSync(file);
     }
   }
 
@@ -257,7 +269,9 @@ export class LiveMachine {
   /** An empty PCI Express port. */
   private async freePort(device: string): Promise<PcieAddress> {
     const ports = (await this.children(PLUGGED)).filter((name) => /^qemu_pcie\d+$/.test(name));
-    for (const port of ports.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))) {
+    const fixed = portName(fixedPortOf({ config: this.config }, device) ?? -1);
+    const sorted = ports.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+    for (const port of ports.includes(fixed) ? [fixed, ...sorted] : sorted) {
       // The bus behind the port has its name.
       const devices = (await this.children(`${PLUGGED}/${port}/${port}`)).filter((name) => name.startsWith('child['));
       if (devices.length === 0) return { bus: port, addr: '00.0' };

@@ -1,6 +1,8 @@
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { presentTopology, type Topology, TopologySchema } from './cpu-topology.js';
+import { presentProperties, type SavedDevices, SavedDevicesSchema } from './device-properties.js';
+import { type GuestHardware, GuestHardwareSchema, presentHardware } from './guest-hardware.js';
 import { MEMORY_SLOTS, type MemorySlots, presentMemory } from './machine-memory.js';
 import { isDeviceId } from './qemu-names.js';
 import type { QmpClient } from './qmp-client.js';
@@ -12,7 +14,9 @@ export type DevicePlace = { readonly bus: string } | { readonly scsiId: number }
  * What a machine was like when its memory was saved, as far as its configuration does not say it. Devices come and go while a guest
  * runs: QEMU takes the memory back only with each in its old place.
  */
-export interface MachineLayout {
+export interface MachineLayout extends SavedDevices {
+  /** Undefined for a VM that the first release started. */
+  readonly hardware?: GuestHardware | undefined;
   /** PCI Express ports, also empty ones. */
   readonly ports: number;
   readonly topology: Topology;
@@ -27,7 +31,8 @@ export interface MachineLayout {
 const count = z.int().nonnegative();
 
 /** A saved machine may come with a backup: nothing in it may add an option to QEMU's command line. */
-export const LayoutSchema: z.ZodType<MachineLayout> = z.object({
+export const LayoutSchema: z.ZodType<MachineLayout> = SavedDevicesSchema.extend({
+  hardware: GuestHardwareSchema.optional(),
   ports: count.max(255),
   topology: TopologySchema,
   memoryBytes: count,
@@ -50,21 +55,26 @@ interface QemuObjectEntry {
 const PERIPHERAL = '/machine/peripheral';
 
 export async function layoutOf(monitor: QmpClient): Promise<MachineLayout> {
-  const [entries, topology, memory, machineType] = await Promise.all([
+  const [entries, topology, memory, machineType, hardware] = await Promise.all([
     monitor.run<readonly QemuObjectEntry[]>('qom-list', { path: PERIPHERAL }),
     presentTopology(monitor),
     presentMemory(monitor),
     monitor.run<string>('qom-get', { path: '/machine', property: 'type' }),
+    presentHardware(monitor),
   ]);
   const places: Record<string, DevicePlace> = {};
   for (const { name, type } of entries) {
     const get = <T>(property: string): Promise<T> => monitor.run<T>('qom-get', { path: `${PERIPHERAL}/${name}`, property });
-    if (!isDeviceId(name) || type === 'child<usb-storage>') continue;
+    if (!isDeviceId(name) || /^child<(usb|tpm)-/.test(type)) continue;
     if (/^child<scsi-/.test(type)) places[name] = { scsiId: await get<number>('scsi-id') };
     else places[name] = { bus: (await get<string>('parent_bus')).split('/').at(-1) ?? '' };
   }
+  const isPort = ({ name }: QemuObjectEntry): boolean => /^qemu_pcie\d+$/.test(name);
+  const devices = entries.filter((entry) => entry.type.startsWith('child<') && !isPort(entry)).map(({ name }) => name);
   return {
-    ports: entries.filter(({ name }) => /^qemu_pcie\d+$/.test(name)).length,
+    ...(await presentProperties(monitor, devices)),
+    hardware,
+    ports: entries.filter(isPort).length,
     topology,
     memoryBytes: memory.bootBytes,
     memorySlots: memory.slots,

@@ -24,6 +24,7 @@ interface StartOptions {
   readonly isInKernel: boolean;
   /** The first open file that QEMU gets with its start. */
   readonly firstDescriptor: number;
+  readonly queuesOf: (nic: NicSpec) => number;
   /** The guest runs on another member until {@link MachineNics.arrive}. */
   readonly isArriving: boolean;
 }
@@ -50,20 +51,21 @@ export class MachineNics {
   }
 
   /** For a start. @returns Also the open files that QEMU is to get, which the caller closes. */
-  async make(all: readonly NicSpec[], { isInKernel, firstDescriptor, isArriving }: StartOptions): Promise<MadeNics> {
+  async make(all: readonly NicSpec[], { isInKernel, firstDescriptor, queuesOf, isArriving }: StartOptions): Promise<MadeNics> {
     const nics = all.filter(hasTap);
     await this.removeNoted();
     await requireFreeHostNames(nics);
     await this.note(nics);
     await this.hostSide.prepare(nics);
     const [ready, descriptors]: [ReadyNic[], number[]] = [[], []];
+    const give = (file: number): string => String(firstDescriptor + descriptors.push(file) - 1);
     for (const spec of nics) {
-      const ifname = this.nameOf(spec);
-      await this.makeOne(spec);
+      const [ifname, queues] = [this.nameOf(spec), queuesOf(spec)];
+      await this.makeOne(spec, queues);
       await (isArriving ? addUnboundPort(spec) : bindPort(spec));
       // QEMU opens the others by name, while it still may.
-      const tap = spec.kind === 'macvlan' ? { fd: String(firstDescriptor + descriptors.push(openTap(spec, ifname)) - 1) } : { ifname };
-      ready.push({ spec, tap, isInKernel });
+      const tap = spec.kind === 'macvlan' ? { fds: openTap(spec, ifname, queues).map(give) } : { ifname };
+      ready.push({ spec, tap, queues, isInKernel });
     }
     if (isArriving)
       await writeNote(
@@ -117,9 +119,10 @@ export class MachineNics {
 
   private async plug(nic: NicSpec, live: LiveMachine): Promise<void> {
     await this.hostSide.change(undefined, nic);
-    await this.makeOne(nic);
+    const queues = await live.queuesFor(nic);
+    await this.makeOne(nic, queues);
     await bindPort(nic);
-    await live.addNic(nic, openTap(nic, this.nameOf(nic)));
+    await live.addNic(nic, openTap(nic, this.nameOf(nic), queues));
     if (nic.isDisconnected === true) await live.setLink(nic);
   }
 
@@ -138,8 +141,8 @@ export class MachineNics {
     await this.limits.set(after, before);
   }
 
-  private async makeOne(nic: NicSpec): Promise<void> {
-    await makeTap(nic, this.nameOf(nic));
+  private async makeOne(nic: NicSpec, queues: number): Promise<void> {
+    await makeTap(nic, this.nameOf(nic), queues);
     if (nic.kind !== 'macvlan') await this.limits.set(nic, undefined);
   }
 

@@ -16,7 +16,9 @@ import type { MachineLayout } from './machine-layout.js';
 import { memoryOf, slotsFor } from './machine-memory.js';
 import { makeDisc } from './made-discs.js';
 import type { PassedFunction } from './passed-functions.js';
-import { type CommandLine, type QemuPlan, renderQemu } from './qemu-config.js';
+import { type CommandLine, finishQemu, renderQemu } from './qemu-config.js';
+import type { QemuPlan } from './qemu-plan.js';
+import type { GuestHardware } from './guest-hardware.js';
 import { type ReadyDisk, readyDisk } from './ready-disk.js';
 import type { ReadyShare } from './shared-folders.js';
 import type { QemuHost } from './qemu-host.js';
@@ -61,6 +63,8 @@ export const FIRST_DESCRIPTOR = 3;
 /** What the driver has made for this start. */
 export interface StartParts {
   readonly host: QemuHost;
+  readonly hardware: GuestHardware;
+  readonly configSocket: string | undefined;
   readonly agent: AgentDevices | undefined;
   readonly nics: readonly ReadyNic[];
   readonly functions: readonly PassedFunction[];
@@ -94,6 +98,7 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
   for (const disk of spec.disks ?? []) disks.push(await readyDisk(disk, await discOf(disk, spec, files, agent?.folder)));
   const plan: QemuPlan = {
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
+    ...{ hardware: parts.hardware, configSocket: parts.configSocket, deviceModels: host.deviceModels },
     ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice },
     topology: topologyOf(spec, host, layout?.topology),
     memoryBytes: layout?.memoryBytes ?? memoryOf(spec, host),
@@ -102,8 +107,9 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
     firmwareStrings: await firmwareStrings(spec.config, files.folder),
   };
   if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
-  const argv = await parts.changed(renderQemu(plan));
-  await writeFile(files.configuration, configText(argv.slice(1)), { mode: 0o600 });
+  const wanted = await parts.changed(renderQemu(plan));
+  await writeFile(files.configuration, configText(wanted.slice(1)), { mode: 0o600 });
+  const argv = finishQemu(wanted, plan);
   const { pid, exited } = await startDetached(argv, files.earlyLog, { cwd: files.folder, descriptors: parts.descriptors });
   const process = inspectProcess(pid);
   if (process !== undefined) writeRunRecord(paths.runDir, spec.key, process);

@@ -10,11 +10,13 @@ import { NOBODY, run } from '../../host/process.js';
 import { socketPair } from '../../host/unix-connection.js';
 import type { InstanceSpec } from '../driver.js';
 import type { MachineHelpers } from './machine-helpers.js';
-import { chardev, json, listed, type Words } from './qemu-options.js';
+import { deviceId, shortId } from './qemu-names.js';
+import { chardev, device as deviceWords, listed, type Words } from './qemu-options.js';
 import { giveToQemu } from './qemu-user.js';
 
 /** A TPM whose program runs. */
 export interface ReadyTpm {
+  readonly device: string;
   /** Of QEMU's connection to it. */
   readonly descriptor: number;
 }
@@ -79,8 +81,12 @@ export async function serveTpm(
   }
 }
 
-export const tpmWords = ({ descriptor }: ReadyTpm): Words => [
-  ...chardev({ backend: 'socket', id: 'qemu_tpm-chardev', fd: descriptor }),
-  ...listed('-tpmdev', 'emulator', { id: 'qemu_tpm', chardev: 'qemu_tpm-chardev' }),
-  ...json('-device', { driver: 'tpm-crb', id: 'dev-qemu_tpm', tpmdev: 'qemu_tpm' }),
-];
+/** With the names that stock gives them. */
+export function tpmWords({ device: name, descriptor }: ReadyTpm, architecture: string): Words {
+  const [socket, backend] = [`qemu_tpm-chardev_${shortId(name)}`, `qemu_tpm-tpmdev_${shortId(name)}`];
+  return [
+    ...chardev({ backend: 'socket', id: socket, fd: descriptor }),
+    ...listed('-tpmdev', 'emulator', { id: backend, chardev: socket }),
+    ...deviceWords({ driver: architecture === 'x86_64' ? 'tpm-crb' : 'tpm-tis-device', id: deviceId(name), tpmdev: backend }),
+  ];
+}

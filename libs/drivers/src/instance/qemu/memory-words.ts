@@ -1,7 +1,7 @@
 import { isTrue } from '@incus/api/go-text.js';
 import type { CpuPlan } from './cpu-words.js';
 import { MEMORY_SLOTS, memoryObject, type MemorySlots, moduleDevice, moduleMemoryId } from './machine-memory.js';
-import { json, listed, type Words } from './qemu-options.js';
+import { device, json, listed, type Words } from './qemu-options.js';
 
 /** The part of a VM's plan that decides its memory. */
 export interface MemoryPlan extends CpuPlan {
@@ -37,7 +37,7 @@ export function memoryWords(plan: MemoryPlan): Words {
     ...json('-object', memoryObject(spec, 'mem0', bytes)),
     ...(memorySlots?.modules ?? []).flatMap(({ slot, addr, size }) => [
       ...json('-object', memoryObject(spec, moduleMemoryId(slot), size)),
-      ...json('-device', { ...moduleDevice(slot), addr }),
+      ...device({ ...moduleDevice(slot), addr }),
     ]),
   ];
 }

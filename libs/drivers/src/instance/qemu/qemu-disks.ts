@@ -75,4 +75,4 @@ export function throttleOf(limits: DiskLimits): QemuObject {
 export const isLimited = (limits: DiskLimits): boolean => Object.values(limits).some((limit) => limit !== undefined && limit > 0);
 
 export const portFor = (ports: PciePorts, disk: DiskSpec): PcieAddress | undefined =>
-  needsPort(disk) ? ports.nextFor(deviceId(disk.device)) : undefined;
+  needsPort(disk) ? ports.nextFor(disk.device) : undefined;

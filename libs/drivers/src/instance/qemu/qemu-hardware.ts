@@ -5,8 +5,10 @@ import type { PassedFunction } from './passed-functions.js';
 import type { PcieAddress } from './pcie-ports.js';
 import { deviceId } from './qemu-names.js';
 
-/** One device of the instance can be several for QEMU. No name of a device has a slash. */
-export const functionId = ({ device, index }: PassedFunction): string => deviceId(index === 0 ? device : `${device}/${index}`);
+/** One device of the instance can be several for QEMU. Further functions have the names that stock gives them. */
+const functionId = ({ device, index }: PassedFunction): string => `${deviceId(device)}${index === 0 ? '' : `_00.${index}`}`;
+
+/** No name of a device has a slash. */
 export const usbId = ({ device, place }: UsbSpec): string => deviceId(`${device}/${place}`);
 
 /** Hardware of the host's PCI bus as a device of the guest. */

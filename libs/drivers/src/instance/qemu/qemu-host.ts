@@ -16,6 +16,8 @@ export interface QemuHost {
   readonly reason: string;
   readonly accelerator: 'kvm' | 'tcg';
   readonly hasSpice: boolean;
+  /** The devices that QEMU can create. Distributions put some into packages of their own. */
+  readonly deviceModels: ReadonlySet<string>;
   /** The kernel moves network packets itself. */
   readonly hasVhostNet: boolean;
   readonly memoryBytes: number;
@@ -49,16 +51,19 @@ async function hasKvm(cpuInfo: string): Promise<boolean> {
   return process.arch !== 'x64' || /^flags\s*:.* (vmx|svm)\b/m.test(cpuInfo);
 }
 
-export async function lookAtQemu(): Promise<QemuHost> {
-  const architecture = KERNEL_NAMES[process.arch] ?? process.arch;
+const OWN_ARCHITECTURE = KERNEL_NAMES[process.arch] ?? process.arch;
+
+/** @param architecture Of the guests. Any but the host's is emulated. */
+export async function lookAtQemu(architecture = OWN_ARCHITECTURE): Promise<QemuHost> {
   const program = `qemu-system-${architecture}`;
   const cpuInfo = await readFile('/proc/cpuinfo', 'utf8');
-  const [said, spice, firmware, kvm, hasVhostNet, online] = await Promise.all([
+  const [said, spice, devices, firmware, kvm, hasVhostNet, online] = await Promise.all([
     // Best-effort probes: a QEMU that cannot run is reported as missing, and the daemon starts without VMs.
     run([program, '--version']).catch(() => undefined),
     run([program, '-spice', 'help']).catch(() => undefined),
+    run([program, '-device', 'help']).catch(() => undefined),
     missingFirmware(architecture),
-    hasKvm(cpuInfo),
+    architecture === OWN_ARCHITECTURE && hasKvm(cpuInfo),
     isUsable('/dev/vhost-net'),
     readFile('/sys/devices/system/cpu/online', 'utf8'),
   ]);
@@ -72,6 +77,7 @@ export async function lookAtQemu(): Promise<QemuHost> {
     accelerator: kvm ? 'kvm' : 'tcg',
     // Whatever its exit status: for an option's help that is 1.
     hasSpice: spice?.stdout.includes('disable-ticketing') === true,
+    deviceModels: new Set([...(devices?.stdout ?? '').matchAll(/^name "([^"]+)"/gm)].map(([, name = '']) => name)),
     hasVhostNet,
     memoryBytes: totalmem(),
     addressBits: kvm ? Number(/(\d+) bits physical/.exec(cpuInfo)?.[1] ?? ADDRESS_BITS) : ADDRESS_BITS,

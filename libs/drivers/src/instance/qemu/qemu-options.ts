@@ -4,7 +4,7 @@ import type { QemuObject } from './guest-agents.js';
 export type Words = readonly string[];
 
 /** For options that take JSON, where no text can add another option. */
-export const json = (option: '-object' | '-device' | '-blockdev' | '-netdev', value: QemuObject): Words => [option, JSON.stringify(value)];
+export const json = (option: '-object' | '-blockdev' | '-netdev', value: QemuObject): Words => [option, JSON.stringify(value)];
 
 /** Within the older form `kind,name=value,…`, a comma is written twice. */
 export const escaped = (text: string): string => text.replaceAll(',', ',,');
@@ -17,11 +17,16 @@ export function listed(option: string, kind: string, values: Readonly<Record<str
 
 function textOf(value: unknown): string {
   if (typeof value === 'boolean') return value ? 'on' : 'off';
-  if (typeof value === 'string' || typeof value === 'number') return String(value);
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint') return String(value);
   throw new TypeError('QEMU takes text, numbers and booleans here');
 }
 
 /** A character device as QEMU's own configuration files have it: `{ backend: 'socket', id: 'x', path: '/y' }`. */
 export function chardev({ backend, ...rest }: QemuObject): Words {
   return listed('-chardev', textOf(backend), rest);
+}
+
+/** Never as JSON: QEMU creates those devices last, after the ones of `raw.qemu`, which need our buses and must not take our slots. */
+export function device({ driver, ...rest }: QemuObject): Words {
+  return listed('-device', textOf(driver), rest);
 }

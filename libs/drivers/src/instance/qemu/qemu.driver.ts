@@ -33,6 +33,7 @@ import type {
   MeasuredInstance,
   Measuring,
   MemoryDumping,
+  NicSpec,
   StateKeeping,
 } from '../driver.js';
 import { boundDevice, pciSpecs } from '../host-device.js';
@@ -41,6 +42,9 @@ import { Proxies } from '../proxies/proxies.js';
 import { AgentLinks } from './agent-links.js';
 import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
+import { topologyOf } from './cpu-topology.js';
+import { hardwareFor, hardwareToResume } from './guest-hardware.js';
+import { queuesFor, savedQueues } from './qemu-nics.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { catchUpLimits, changeLimits, setFirstLimits } from './live-limits.js';
 import { KnownMachines, notRunning } from './known-machines.js';
@@ -81,13 +85,16 @@ import { OperatorStages } from './raw-commands.js';
 import { RunningMachine } from './running-machine.js';
 import { cancelTransfer, openState, receiveMemory, type StateFile, writeThen } from './saved-state.js';
 import { takeScreenshot } from './screenshot.js';
-import { serveFolders } from './shared-folders.js';
+import { serveConfig, serveFolders } from './shared-folders.js';
 import { checkSavedSettings, noteSettings, refusePendingChanges } from './start-settings.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** In the folder of run files, while the instance moves, at both ends. */
 const MOVING = 'moving';
+
+/** The first press of the power button only wakes the screen of an idle Windows. */
+const SECOND_PRESS_MS = 500;
 
 /**
  * Virtual machines on the distribution's QEMU.
@@ -106,10 +113,14 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   private readonly proxies: Proxies;
   private readonly links: AgentLinks;
 
-  /** @param agents Undefined: guests are reached by their consoles and networks only. */
+  /**
+   * @param agents Undefined: guests are reached by their consoles and networks only.
+   * @param architecture Of all guests. Default: that of the host.
+   */
   constructor(
     private readonly paths: QemuPaths,
     private readonly agents: GuestAgents | undefined,
+    private readonly architecture?: string,
   ) {
     this.links = new AgentLinks(paths, agents);
     // Those of virtual machines are rules: there is no process to wait for.
@@ -123,7 +134,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   }
 
   async probe(): Promise<DriverProbe> {
-    const { reason, version, accelerator, hasSpice } = (this.host = await lookAtQemu());
+    const { reason, version, accelerator, hasSpice } = (this.host = await lookAtQemu(this.architecture));
     return { usable: reason === '', reason, version, features: { kvm: accelerator === 'kvm', spice: hasSpice } };
   }
 
@@ -298,7 +309,16 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     isArriving = false,
   ): Promise<StartedMachine & { readonly agent: AgentDevices | undefined }> {
     const helpers = this.helpersOf(spec);
-    const making = this.nicsOf(spec).make(spec.nics, { isInKernel: parts.host.hasVhostNet, firstDescriptor: FIRST_DESCRIPTOR, isArriving });
+    const { host, layout } = parts;
+    const hardware = layout === undefined ? hardwareFor(spec, host) : hardwareToResume(layout.hardware, host);
+    const queuesOf = (nic: NicSpec): number =>
+      layout === undefined ? queuesFor(nic, topologyOf(spec, host, undefined).cpus) : savedQueues(nic, layout);
+    const making = this.nicsOf(spec).make(spec.nics, {
+      isInKernel: host.hasVhostNet,
+      firstDescriptor: FIRST_DESCRIPTOR,
+      queuesOf,
+      isArriving,
+    });
     const preparing = this.agents?.prepare(spec);
     // Where one fails, the other is over before anything is cleaned up.
     await Promise.allSettled([making, preparing]);
@@ -308,10 +328,12 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       const agent = await preparing;
       const functions = await this.functionsOf(spec).take(pciSpecs(spec));
       const shares = await serveFolders(helpers, spec.mounts);
+      const configSocket = agent === undefined || layout !== undefined ? undefined : await serveConfig(helpers, spec, agent.folder);
       tpmSocket = await serveTpm(helpers, spec, { runFolder: filesOf(this.paths, spec.key).folder, isArriving });
-      const tpm = tpmSocket === undefined ? undefined : { descriptor: FIRST_DESCRIPTOR + descriptors.length };
+      const tpm = tpmSocket === undefined ? undefined : { device: spec.tpms?.[0] ?? '', descriptor: FIRST_DESCRIPTOR + descriptors.length };
       const given = [...descriptors, ...(tpmSocket === undefined ? [] : [descriptorOf(tpmSocket)])];
-      return { ...(await startMachine(this.paths, spec, { ...parts, agent, nics, functions, shares, tpm, descriptors: given })), agent };
+      const made = { hardware, agent, configSocket, nics, functions, shares, tpm, descriptors: given };
+      return { ...(await startMachine(this.paths, spec, { ...parts, ...made })), agent };
     } finally {
       tpmSocket?.destroy();
       for (const descriptor of descriptors) closeSync(descriptor);
@@ -341,6 +363,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const { monitor } = await this.machines.require(spec);
     if (await this.isFrozen(spec)) await this.unfreeze(spec);
     await monitor.run('system_powerdown');
+    // Best effort: the guest may have powered off by then.
+    setTimeout(() => void monitor.run('system_powerdown').catch(() => undefined), SECOND_PRESS_MS).unref();
   }
 
   async kill(spec: InstanceSpec): Promise<void> {
@@ -389,7 +413,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   async update(before: InstanceSpec, after: InstanceSpec): Promise<void> {
     const machine = await this.machines.require(after);
     const host = await this.usableHost(after);
-    const live = new LiveMachine(machine.monitor, host.hasVhostNet);
+    const live = new LiveMachine(machine.monitor, host.hasVhostNet, after.config);
     // Some changes, such as those of firmware and boot order, take effect only then.
     machine.needsNewProcess = true;
     await Undo.run(async (undo) => {
@@ -510,7 +534,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   /** @throws Fault `invalid` with what is missing */
   private async usableHost({ architecture }: Pick<InstanceSpec, 'architecture'>): Promise<QemuHost> {
     // What was missing may have been installed since.
-    if (this.host === undefined || this.host.reason !== '') this.host = await lookAtQemu();
+    if (this.host === undefined || this.host.reason !== '') this.host = await lookAtQemu(this.architecture);
     if (this.host.reason !== '') throw new Fault('invalid', this.host.reason);
     if (architecture !== this.host.architecture)
       throw new Fault('invalid', `Virtual machines for ${architecture} cannot run on a ${this.host.architecture} server`);

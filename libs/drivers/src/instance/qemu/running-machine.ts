@@ -4,7 +4,8 @@ import { connectToSocket } from '../../host/unix-connection.js';
 import type { StopTarget } from '../driver.js';
 import { MachineHealth } from './machine-health.js';
 import { QmpClient, type QmpEvent, SILENCE } from './qmp-client.js';
-import { AGENT_PORT, SOCKETS } from './qemu-config.js';
+import { readAgentStatus } from './agent/agent-ports.js';
+import { SOCKETS } from './qemu-config.js';
 import { SerialConsole } from './serial-console.js';
 
 /** Between two tries to reach a monitor, in milliseconds. */
@@ -173,8 +174,7 @@ export class RunningMachine {
 
   /** The agent writes a line when it starts, when it is connected and when it stops. */
   private async readAgentPort(): Promise<void> {
-    const said = await this.monitor.look<string>('ringbuf-read', { device: AGENT_PORT.id, size: AGENT_PORT.size });
-    const last = said.trim().split('\n').at(-1) ?? '';
+    const last = await readAgentStatus(this.monitor);
     if (last !== '') this.agentRuns = last !== 'STOPPED';
   }
 

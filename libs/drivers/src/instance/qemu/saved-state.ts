@@ -1,4 +1,4 @@
-import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
@@ -10,7 +10,9 @@ import { settingsOf, type StartSettings, StartSettingsSchema } from './start-set
 
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;
-const FORMAT = 'incus-machine-state-1';
+
+/** The second is for VMs with devices that the first release does not create: its members refuse them before any disk is sent. */
+const FORMATS = ['incus-machine-state-1', 'incus-machine-state-2'];
 
 /** As fast as it goes: QEMU would leave room for others. */
 const BYTES_PER_SECOND = 2 ** 40;
@@ -37,8 +39,12 @@ export interface StateFile extends SavedState {
 }
 
 /** @param more What only whoever reads it knows. */
-export const headerOf = async (monitor: QmpClient, more: object = {}): Promise<string> =>
-  JSON.stringify({ format: FORMAT, layout: await layoutOf(monitor), ...more }).padEnd(HEADER_BYTES);
+export async function headerOf(monitor: QmpClient, more: object = {}): Promise<string> {
+  const layout = await layoutOf(monitor);
+  const header = JSON.stringify({ format: FORMATS[layout.hardware === undefined ? 0 : 1], layout, ...more });
+  if (Buffer.byteLength(header) > HEADER_BYTES) throw invalid('The VM has too many devices for its state to be saved');
+  return header + ' '.repeat(HEADER_BYTES - Buffer.byteLength(header));
+}
 
 /**
  * Pauses a machine, writes it to a new file, and calls `next`. If either fails, there is no file.
@@ -85,7 +91,7 @@ export function openState(path: string): StateFile {
 export function layoutIn(header: string): MachineLayout {
   const { format, layout } = parsed(header);
   const checked = LayoutSchema.safeParse(layout);
-  if (format === FORMAT && checked.success) return checked.data;
+  if (FORMATS.includes(format ?? '') && checked.success) return checked.data;
   throw invalid('The saved state of the instance cannot be read: start it without the state');
 }
 
@@ -113,16 +119,31 @@ export async function sendMemory(
   await monitor.run('migrate-set-capabilities', {
     capabilities: [{ capability: 'pause-before-switchover', state: beforeLast !== undefined }],
   });
-  await monitor.runWith(descriptor, 'getfd', { fdname: FILE });
-  await migrated(monitor, signal, () => monitor.run('migrate', { uri: `fd:${FILE}` }), beforeLast);
+  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate', { uri }), beforeLast));
 }
 
 /** For a machine that was started to take it. @throws Fault with QEMU's reason */
 export async function receiveMemory(monitor: QmpClient, { descriptor, isArriving }: SavedState, signal: AbortSignal): Promise<void> {
   // The other end can take its disks back until this one runs.
   await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'late-block-activate', state: isArriving }] });
-  await monitor.runWith(descriptor, 'getfd', { fdname: FILE });
-  await migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri: `fd:${FILE}` }));
+  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri })));
+}
+
+/** Gives QEMU a socket or a file for the duration of `use`. QEMU 11 takes only sockets and pipes as `fd:`; before 10 that is the safe way. */
+async function handOver(monitor: QmpClient, descriptor: number, use: (uri: string) => Promise<void>): Promise<void> {
+  // The running QEMU may be older than the installed one.
+  const { qemu } = await monitor.run<{ readonly qemu: { readonly major: number } }>('query-version');
+  if (qemu.major < 10 || !fstatSync(descriptor).isFile()) {
+    await monitor.runWith(descriptor, 'getfd', { fdname: FILE });
+    return use(`fd:${FILE}`);
+  }
+  const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(descriptor, 'add-fd', { opaque: FILE });
+  try {
+    await use(`file:/dev/fdset/${set},offset=${HEADER_BYTES}`);
+  } finally {
+    // Otherwise the deleted file would keep its space. Best effort: QEMU may have ended.
+    await monitor.run('remove-fd', { 'fdset-id': set }).catch(() => undefined);
+  }
 }
 
 /** States of a transfer that QEMU is busy with. */

@@ -1,8 +1,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isTrue } from '@incus/api/go-text.js';
+import { isWindows, VM_HARDWARE_KEY } from '@incus/api/vm-hardware.js';
 import { Fault, notImplemented } from '@incus/base/fault.js';
 import { NOBODY } from '../../host/process.js';
-import type { IdRange, MountSpec } from '../driver.js';
+import type { IdRange, InstanceSpec, MountSpec } from '../driver.js';
 import type { MachineHelpers } from './machine-helpers.js';
 
 /** The program that serves a folder of the host to a guest, in the places of distributions. */
@@ -27,6 +29,18 @@ export async function serveFolders(helpers: MachineHelpers, mounts: readonly Mou
     shares.push({ spec: mount, socket: isBy9p(mount, PLACES.some(existsSync)) ? undefined : await serveFolder(helpers, mount) });
   }
   return shares;
+}
+
+/** LXD offers the agent's directory by virtiofs too, and kernels without 9p need that. QEMU cannot save such a device. */
+export const wantsConfigByVirtiofs = (spec: Pick<InstanceSpec, 'config'>): boolean =>
+  spec.config[VM_HARDWARE_KEY] === 'lxd' && !isWindows(spec.config) && !isTrue(spec.config['migration.stateful']);
+
+/** @returns Where virtiofsd serves the agent's directory. Undefined: the guest gets it by 9p only. */
+export async function serveConfig(helpers: MachineHelpers, spec: InstanceSpec, source: string): Promise<string | undefined> {
+  if (!wantsConfigByVirtiofs(spec) || !PLACES.some(existsSync)) return undefined;
+  // No device of an instance has a slash in its name.
+  const mount = { device: '/config', source, target: '', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
+  return serveFolder(helpers, mount);
 }
 
 /** 9p stands in for a missing virtiofsd where it can do what is asked for. */

@@ -9,6 +9,7 @@ import { z } from 'zod';
 import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { InstanceSpec } from '../driver.js';
+import { wantsConfigByVirtiofs } from './shared-folders.js';
 
 type Spec = Pick<InstanceSpec, 'config' | 'disks' | 'tpms'>;
 
@@ -28,6 +29,7 @@ export function settingsOf({ config, disks = [], tpms = [] }: Spec): StartSettin
     'security.secureboot': isTrueOrEmpty(config['security.secureboot']),
     ...Object.fromEntries(['security.csm', 'security.iommu', 'limits.memory.hugepages'].map((key) => [key, isTrue(config[key])])),
     ...Object.fromEntries(['raw.qemu', 'raw.qemu.conf', ...LIMITS].map((key) => [key, config[key] ?? ''])),
+    'migration.stateful': wantsConfigByVirtiofs({ config }),
     'the TPM': tpms,
     'io.bus or readonly of the root disk': [root?.bus, root?.readonly],
   };

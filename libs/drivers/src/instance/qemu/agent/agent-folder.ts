@@ -1,17 +1,23 @@
 import { lstat, mkdir, rm, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
+import { isWindows } from '@incus/api/vm-hardware.js';
 import { ifPresent, isPresent } from '../../../host/if-present.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { NOBODY } from '../../../host/process.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
 import type { InstanceSpec } from '../../driver.js';
+import { originOf } from '../guest-hardware.js';
 import { shareTag } from '../qemu-names.js';
 import type { AgentIdentity } from './agent-identity.js';
 import { INSTALL_SCRIPT, SERVICE, SETUP_SCRIPT, UDEV_RULE } from './guest-files.js';
+import { WINDOWS_INSTALL_SCRIPT, WINDOWS_SETUP_SCRIPT } from './windows-files.js';
 
-/** Where Debian's package puts it. */
-const PACKAGED = '/usr/libexec/incus/incus-agent';
+/** Where Debian's package puts the agents. Before 7.0 it has only `incus-agent`, for Linux. */
+const PACKAGED = '/usr/libexec/incus';
+
+/** The name of the agent in the guest. */
+const programOf = ({ config }: Pick<InstanceSpec, 'config'>): string => (isWindows(config) ? 'incus-agent.exe' : 'incus-agent');
 
 const MOUNTS = 'agent-mounts.json';
 const CONNECTION = 'agent.conf';
@@ -30,12 +36,14 @@ export interface FolderContent {
  * when it starts. `files`, with the output of templates, is written by others.
  */
 export async function writeAgentFolder(spec: InstanceSpec, content: FolderContent): Promise<string> {
-  const source = await findAgent(content.agentPath, spec.architecture);
+  const source = await findAgent(content.agentPath, spec);
+  const program = programOf(spec);
   const folder = join(spec.volumePath, 'config');
   await mkdir(folder, { recursive: true, mode: 0o700 });
   // It may have come with an import: nothing in it may lead out.
   await ConfinedTree.use(folder, async (tree) => {
-    if (source !== undefined && !(await isCopyOf(tree, source))) await tree.putCopy('incus-agent', source, { uid: 0, gid: 0, mode: 0o700 });
+    if (source !== undefined && !(await isCopyOf(tree, program, source)))
+      await tree.putCopy(program, source, { uid: 0, gid: 0, mode: 0o700 });
   });
   await rm(join(folder, 'nics'), { recursive: true, force: true });
   await ConfinedTree.use(spec.volumePath, (volume) =>
@@ -49,8 +57,9 @@ export async function writeAgentFolder(spec: InstanceSpec, content: FolderConten
   return folder;
 }
 
-/** Images and guests of LXD look for the agent under the name that it has there. */
+/** Images and guests of LXD look for the agent under the name that it has there. Without one of Incus, LXD's own stays. */
 async function linkForLxd(folder: string): Promise<void> {
+  if (!(await isIn(folder, 'incus-agent'))) return;
   const link = join(folder, 'lxd-agent');
   await rm(link, { force: true });
   await symlink('incus-agent', link);
@@ -71,29 +80,38 @@ export async function writeConnection(spec: InstanceSpec): Promise<object | unde
   return ConfinedTree.use(spec.volumePath, async (volume) => {
     const known = await volume.readFile(`config/${CONNECTION}`, CONNECTION_BYTES_MAX);
     if (known === undefined) return undefined;
-    const connection = { ...(JSON.parse(known.toString('utf8')) as object), dev_incus: isTrueOrEmpty(spec.config['security.guestapi']) };
+    const connection = { ...(JSON.parse(known.toString('utf8')) as object), ...guestApiOf(spec) };
     await volume.writeFile(`config/${CONNECTION}`, json(connection), { uid: NOBODY, gid: NOBODY, mode: 0o400 });
     return connection;
   });
 }
 
 /** @returns Undefined when this server has none: guests run without it, or with the one that they got elsewhere. */
-async function findAgent(agentPath: string, architecture: string): Promise<string | undefined> {
-  const path = agentPath === '' ? PACKAGED : join(agentPath, `incus-agent.linux.${architecture}`);
-  return (await isPresent(path)) ? path : undefined;
+async function findAgent(agentPath: string, { architecture, config }: InstanceSpec): Promise<string | undefined> {
+  const system = isWindows(config) ? 'windows' : 'linux';
+  const paths = [join(agentPath || PACKAGED, `incus-agent.${system}.${architecture}`)];
+  if (agentPath === '' && system === 'linux') paths.push(join(PACKAGED, 'incus-agent'));
+  for (const path of paths) if (await isPresent(path)) return path;
+  return undefined;
 }
 
+const isIn = async (folder: string, name: string): Promise<boolean> => (await ifPresent(lstat(join(folder, name)))) !== undefined;
+
 /** The next step for a user whose guest has no running agent. */
-export async function whyNoAgent({ volumePath }: Pick<InstanceSpec, 'volumePath'>): Promise<string> {
-  const wasHandedOver = (await ifPresent(lstat(join(volumePath, 'config', 'incus-agent')))) !== undefined;
+export async function whyNoAgent(spec: Pick<InstanceSpec, 'volumePath' | 'config'>): Promise<string> {
+  const wasHandedOver = await isIn(join(spec.volumePath, 'config'), programOf(spec));
+  if (isWindows(spec.config))
+    return wasHandedOver
+      ? 'Windows needs the vsock driver of virtio-win and a disk with source=agent:config. Run install.ps1 from that disk'
+      : 'This server has no agent for Windows. Install the package "incus-agent", 7.0 or later, and restart the instance';
   return wasHandedOver
     ? 'Wait until the guest has booted, or use "incus console" to start incus-agent in it'
     : 'This server had none for it. Install the package "incus-agent" and restart the instance';
 }
 
 /** Made after the package was installed, with its size. Writing it at each start would fill snapshots. */
-async function isCopyOf(tree: ConfinedTree, source: string): Promise<boolean> {
-  const [copy, original] = [await tree.stat('incus-agent'), await stat(source)];
+async function isCopyOf(tree: ConfinedTree, program: string, source: string): Promise<boolean> {
+  const [copy, original] = [await tree.stat(program), await stat(source)];
   return copy?.isFile() === true && copy.size === original.size && copy.mtimeMs >= original.ctimeMs;
 }
 
@@ -108,25 +126,37 @@ export function filesOf(spec: InstanceSpec, { identity, hostPort }: FolderConten
       cid: 2,
       port: hostPort,
       certificate: identity.host.certificate,
-      dev_incus: isTrueOrEmpty(spec.config['security.guestapi']),
+      ...guestApiOf(spec),
     }),
     [MOUNTS]: json(mountsOf(spec)),
     ...(isTrue(spec.config['agent.nic_config']) ? nicsOf(spec) : {}),
-    'install.sh': INSTALL_SCRIPT,
-    'systemd/incus-agent.service': SERVICE,
-    'systemd/incus-agent-setup': SETUP_SCRIPT,
-    'udev/99-incus-agent.rules': UDEV_RULE,
+    ...(isWindows(spec.config) ? WINDOWS_FILES : LINUX_FILES),
   };
+}
+
+const WINDOWS_FILES = { 'install.ps1': WINDOWS_INSTALL_SCRIPT, 'incus-agent-setup.ps1': WINDOWS_SETUP_SCRIPT };
+
+const LINUX_FILES = {
+  'install.sh': INSTALL_SCRIPT,
+  'systemd/incus-agent.service': SERVICE,
+  'systemd/incus-agent-setup': SETUP_SCRIPT,
+  'udev/99-incus-agent.rules': UDEV_RULE,
+};
+
+/** LXD's own agent reads `devlxd`. */
+function guestApiOf(spec: InstanceSpec): object {
+  const isOn = isTrueOrEmpty(spec.config['security.guestapi']);
+  return { dev_incus: isOn, ...(originOf(spec) === 'lxd' ? { devlxd: isOn } : {}) };
 }
 
 const json = (value: unknown): string => `${JSON.stringify(value)}\n`;
 
 /** The agent tries virtiofs first, and 9p where this says so. */
-const mountsOf = ({ mounts }: InstanceSpec): unknown[] =>
-  mounts
+const mountsOf = (spec: InstanceSpec): unknown[] =>
+  spec.mounts
     .filter(({ shadowed }) => shadowed !== true)
     .map(({ device, target, readonly }) => ({
-      source: shareTag(device),
+      source: shareTag(device, { origin: originOf(spec) }),
       target,
       fstype: '9p',
       options: ['trans=virtio,msize=33554432', ...(readonly ? ['ro'] : [])],
