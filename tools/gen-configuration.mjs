@@ -20,6 +20,7 @@ const COMMANDS = {
   storage_volume_dir: 'incus storage volume set POOL VOLUME KEY=VALUE',
   project: 'incus project set PROJECT KEY=VALUE',
   cluster: 'incus cluster set MEMBER KEY=VALUE',
+  cluster_group: 'incus cluster group set GROUP KEY=VALUE',
 };
 
 /** In the order in which one needs them. @type {readonly [title: string, entity: string, note: string][]} */
@@ -46,6 +47,7 @@ const SECTIONS = [
   ['Custom volumes: lvm', 'storage_volume_lvm', ''],
   ['Projects', 'project', 'Restrictions apply while `restricted` is `true`.'],
   ['Cluster members', 'cluster', ''],
+  ['Cluster groups', 'cluster_group', 'See [CPU models](vm-cpus.md#cpu-models).'],
   [
     'Server',
     'server',

@@ -52,7 +52,9 @@ const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh
 /** Stages that repeat the tests of VMs, by the Debian suite that has this version. */
 const NEWER_QEMU = { 'qemu-10': 'trixie', 'qemu-11': 'forky' };
 const VM_TESTS = [
-  ...['virtual-machines', 'machine-life', 'machine-moves', 'machine-nvram-nbd'].map((name) => `test/system/${name}.test.ts`),
+  ...['virtual-machines', 'machine-life', 'machine-moves', 'machine-nvram-nbd', 'machine-cpus'].map(
+    (name) => `test/system/${name}.test.ts`,
+  ),
   ...['vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`),
 ];
 

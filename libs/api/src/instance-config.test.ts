@@ -21,6 +21,12 @@ describe('instance configuration', () => {
     ['', 'x', 'Unknown configuration key: '],
     ['toString', 'x', 'Unknown configuration key: toString'],
     ['limits.cpu', 'abc', 'Invalid CPU limit syntax'],
+    ['limits.cpu', 'cores=2,4', 'Invalid CPU topology entry: "4"'],
+    ['limits.cpu', 'cores=2,cores=2', 'Duplicate CPU topology entry: "cores"'],
+    ['limits.cpu', 'cores=0', 'Invalid CPU topology value for "cores": "0"'],
+    ['limits.cpu', 'dies=2', 'Unknown CPU topology entry: "dies"'],
+    ['limits.cpu', 'cores=1000,threads=1000', 'CPU topology has more than 65536 CPUs'],
+    ['limits.cpu', 'cores=2', 'CPU topology syntax for limits.cpu is only supported for virtual machines'],
     ['limits.memory', 'abc', 'Invalid value: abc'],
     ['limits.memory', '0%', "Memory limit can't be 0%"],
     ['limits.memory', '0', "Memory limit can't be 0"],
@@ -130,6 +136,7 @@ describe('limits', () => {
     expect(parseCpuLimit('')).toBeUndefined();
     expect(parseCpuLimit('4')).toEqual({ kind: 'count', count: 4 });
     expect(parseCpuLimit('7,0-2')).toEqual({ kind: 'set', cpus: [0, 1, 2, 7] });
+    expect(parseCpuLimit('threads=2, sockets=3')).toEqual({ kind: 'topology', sockets: 3, cores: 1, threads: 2 });
     expect(parseCpuLimit('3-3')).toEqual({ kind: 'set', cpus: [3] });
     expect(() => parseCpuLimit('0-99999999999')).toThrow('Invalid cpuset value');
   });

@@ -1,6 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 
 import type { ConfigMap } from './config-map.js';
+import { isCpuTopology } from './cpu-topology.js';
 import { isFalseOrEmpty, isTrue, quote } from './go-text.js';
 import { type InstanceConfigKey, instanceConfigKey } from './instance-config-keys.js';
 import type { InstanceTypeName } from './instance.js';
@@ -130,6 +131,9 @@ function combinationError(type: InstanceTypeName, config: Readonly<ConfigMap>, o
   return (
     syscallError(config) ??
     mountFilterError(config) ??
+    (type === 'container' && isCpuTopology(config['limits.cpu'])
+      ? 'CPU topology syntax for limits.cpu is only supported for virtual machines'
+      : undefined) ??
     (type === 'container' && options.isExpanded && isFalseOrEmpty(config['security.privileged']) && options.hasIdmap === false
       ? 'No uid/gid allocation configured. In this mode, only privileged containers are supported'
       : undefined) ??

@@ -3,6 +3,7 @@
 import { invalid } from '@incus/base/fault.js';
 
 import type { ConfigMap } from './config-map.js';
+import { CPUS_MAX, type CpuTopology, isCpuTopology, readCpuTopology } from './cpu-topology.js';
 import { isFalse, isTrueOrEmpty, parseInteger } from './go-text.js';
 import { parseBitSize, parseByteSize } from './units.js';
 import { isCpuSet } from './value-checks.js';
@@ -11,23 +12,33 @@ export type CpuLimit =
   /** That many CPUs, any of them. */
   | { readonly kind: 'count'; readonly count: number }
   /** Exactly these CPUs, ascending. */
-  | { readonly kind: 'set'; readonly cpus: readonly number[] };
-
-/** CPUs a set may name at most; a range beyond it is a typing error, not a machine. */
-const CPUS_MAX = 65_536;
+  | { readonly kind: 'set'; readonly cpus: readonly number[] }
+  /** Any CPUs, which a VM sees in this arrangement. */
+  | ({ readonly kind: 'topology' } & CpuTopology);
 
 /**
- * Reads `limits.cpu`: `4`, `0-3`, `1,3,5-7`. One CPU alone is written as a range, `3-3`.
+ * Reads `limits.cpu`: `4`, `0-3`, `1,3,5-7`, `sockets=2,cores=4`. One CPU alone is written as a range, `3-3`.
  *
  * @returns Undefined when not set: no limit.
  * @throws Fault `invalid`.
  */
 export function parseCpuLimit(value: string | undefined): CpuLimit | undefined {
   if (value === undefined || value === '') return undefined;
+  if (isCpuTopology(value)) {
+    const topology = readCpuTopology(value);
+    if (typeof topology === 'string') throw invalid(topology);
+    return { kind: 'topology', ...topology };
+  }
   const error = isCpuSet(value);
   if (error !== undefined) throw invalid(error);
   if (/^[0-9]+$/.test(value)) return { kind: 'count', count: Number(value) };
   return { kind: 'set', cpus: parseNumberRanges(value) };
+}
+
+/** How many CPUs a limit gives. Undefined: there is no limit. */
+export function cpuCount(limit: CpuLimit | undefined): number | undefined {
+  if (limit?.kind === 'topology') return limit.sockets * limit.cores * limit.threads;
+  return limit?.kind === 'set' ? limit.cpus.length : limit?.count;
 }
 
 /** Reads `0-3,7` into ascending numbers, each once. */

@@ -1,7 +1,9 @@
 import { invalid, messageOf } from '@incus/base/fault.js';
 
 import type { ConfigMap, DevicesMap } from './config-map.js';
+import { isCpuTopology } from './cpu-topology.js';
 import { parseInteger, quote } from './go-text.js';
+import { cpuCount, parseCpuLimit } from './instance-limits.js';
 import type { ProjectStateResource } from './project.js';
 import { formatByteSizeIec, parseByteSize } from './units.js';
 
@@ -73,6 +75,7 @@ function amount(key: string, value: string, owner: string): number {
       if (value.endsWith('%')) throw invalid("Value can't be a percentage");
       return parseByteSize(value);
     }
+    if (key === 'limits.cpu' && isCpuTopology(value)) return cpuCount(parseCpuLimit(value)) ?? 0;
     if (key === 'limits.cpu' && /[,-]/.test(value)) throw invalid("CPUs can't be pinned if project limits are used");
     const parsed = parseInteger(value, 'int64', 'Atoi');
     if (parsed.error !== undefined) throw invalid(parsed.error);

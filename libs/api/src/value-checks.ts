@@ -3,6 +3,7 @@
  * the option are added by the caller.
  */
 
+import { isCpuTopology, readCpuTopology } from './cpu-topology.js';
 import {
   type IpAddress,
   type IpNetwork,
@@ -224,6 +225,13 @@ export const isCpuSet: Check = (value) => {
   ranges.sort((a, b) => a[0] - b[0]);
   const overlaps = ranges.some((range, index) => index > 0 && range[0] <= (ranges[index - 1]?.[1] ?? -1));
   return overlaps ? 'Cannot define CPU multiple times' : undefined;
+};
+
+/** A number of CPUs, a set of them, or a topology. */
+export const isCpuLimit: Check = (value) => {
+  if (!isCpuTopology(value)) return isCpuSet(value);
+  const topology = readCpuTopology(value);
+  return typeof topology === 'string' ? topology : undefined;
 };
 
 const isBare = (network: IpNetwork): boolean => isSameAddress(networkAddress(network), network.address);

@@ -141,3 +141,21 @@ test('a member that is restored gets back what ran on it, running', () => {
   });
   expect(lines(plans)).toEqual(['stopped, start', 'busy, stop 1000, to m1, start', 'idle, to m1', 'cut, to m1, start']);
 });
+
+describe('a running VM that needs a CPU flag', () => {
+  const vm = (lacking: readonly string[], changes: Partial<MovableInstance> = {}): MovableInstance =>
+    instance('v', { canMoveLive: true, cpuRefusals: new Map(lacking.map((name) => [name, 'lacks the CPU flag avx2'])), ...changes });
+
+  test('migrates to a member that has it, or else is restarted', () => {
+    expect(lines(plan({ instances: [vm(['m2'])] }).plans)).toEqual(['v, live to m3']);
+    const { plans } = plan({ instances: [vm(['m2', 'm3'])] });
+    expect([...lines(plans), plans[0]?.reason]).toEqual(['v, stop 1000, to m2, start', 'needs a restart: m2 lacks the CPU flag avx2']);
+    expect(lines(planRestore({ member: 'm1', here: [], away: [vm(['m1'])] }))).toEqual(['v, stop 1000, to m1, start']);
+  });
+
+  test('is not restarted when live migration was asked for', () => {
+    const strict = vm(['m1', 'm2', 'm3'], { policy: 'live-migrate' });
+    expect(lines(plan({ instances: [strict] }).plans)).toEqual(['v, live to m2']);
+    expect(lines(planRestore({ member: 'm1', here: [], away: [strict] }))).toEqual(['v, live to m1']);
+  });
+});

@@ -1,4 +1,4 @@
-import { type Candidate, explain, place, type Wish } from './placement.js';
+import { type Candidate, explain, place, suitable, type Wish } from './placement.js';
 
 /** `cluster.evacuate` of an instance, or what was asked for when the evacuation began. */
 export type EvacuationMode = 'auto' | 'migrate' | 'live-migrate' | 'stop' | 'stateful-stop' | 'force-stop';
@@ -26,6 +26,8 @@ export interface MovableInstance {
   readonly isRunning: boolean;
   /** It runs, and its memory can be saved or sent to another member. */
   readonly canMoveLive: boolean;
+  /** Members whose CPUs cannot take it while it runs, by name, each with the reason. */
+  readonly cpuRefusals?: ReadonlyMap<string, string> | undefined;
   /** It runs, or ran until its member or an evacuation ended it. */
   readonly ranBefore: boolean;
   /** It is one that starts with its member. */
@@ -34,6 +36,13 @@ export interface MovableInstance {
   readonly graceMs: number;
   readonly wish: Wish;
 }
+
+/** What an instance needs of the target of a live migration. */
+export const liveWish = ({ wish, cpuRefusals }: MovableInstance): Wish => ({ ...wish, unfit: cpuRefusals });
+
+/** The wish of a live migration, unless no member meets it. */
+export const liveWishIfMet = (instance: MovableInstance, candidates: readonly Candidate[]): Wish =>
+  suitable(candidates, liveWish(instance)).length > 0 ? liveWish(instance) : instance.wish;
 
 export interface InstancePlan {
   readonly instance: MovableInstance;
@@ -82,20 +91,23 @@ export function planEvacuation({ instances, candidates, mode, member, isResumed 
 function ownMode(instance: MovableInstance): Wanted {
   if (instance.policy !== 'auto') return { mode: instance.policy, reason: `cluster.evacuate is ${instance.policy}` };
   if (instance.bound !== undefined) return { mode: 'stop', reason: instance.bound };
-  if (instance.canMoveLive) return { mode: 'live-migrate', reason: 'can go to another member while it runs' };
+  if (instance.canMoveLive) return { mode: 'live-migrate', reason: 'can go to another member while it runs', mayRestart: true };
   return { mode: 'migrate', reason: 'can go to another member' };
 }
 
 interface Wanted {
   readonly mode: EvacuationMode;
   readonly reason: string;
+  /** Nobody asked for live migration by name: where no member has the CPU for it, the instance is stopped, moved and started. */
+  readonly mayRestart?: true;
 }
 
-function planOne(instance: MovableInstance, { mode, reason }: Wanted, counts: Spread, isResumed: boolean): InstancePlan {
+function planOne(instance: MovableInstance, { mode, reason, mayRestart }: Wanted, counts: Spread, isResumed: boolean): InstancePlan {
   if (mode === 'stateful-stop' && instance.isRunning) return { instance, steps: [{ kind: 'stateful-stop' }], reason };
   const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: mode === 'force-stop' ? 0 : instance.graceMs }] : [];
   if (mode !== 'migrate' && mode !== 'live-migrate') return { instance, steps: stop, reason };
-  const placement = counts.take(instance.wish);
+  const isLive = mode === 'live-migrate' && instance.canMoveLive;
+  const placement = counts.take(isLive ? liveWishIfMet(instance, counts.candidates) : instance.wish);
   if (placement.chosen === undefined)
     return {
       instance,
@@ -103,12 +115,17 @@ function planOne(instance: MovableInstance, { mode, reason }: Wanted, counts: Sp
       reason: `no member will do: ${placement.reasons === '' ? 'there is no other' : placement.reasons}`,
       isStranded: true,
     };
-  if (mode === 'live-migrate' && instance.canMoveLive)
+  const refusal = isLive ? instance.cpuRefusals?.get(placement.chosen) : undefined;
+  // A live migration that was asked for is tried all the same: it fails with the reason, and the instance runs on.
+  if (isLive && (refusal === undefined || mayRestart !== true))
     return { instance, steps: [{ kind: 'move', to: placement.chosen, isLive: true }], reason };
   const shouldRun = instance.isRunning || instance.startsByItself || (isResumed && instance.ranBefore);
   const start: EvacuationStep[] = shouldRun ? [{ kind: 'start' }] : [];
-  return { instance, steps: [...stop, { kind: 'move', to: placement.chosen }, ...start], reason };
+  const why = refusal === undefined ? reason : restartReason(placement.chosen, refusal);
+  return { instance, steps: [...stop, { kind: 'move', to: placement.chosen }, ...start], reason: why };
 }
+
+const restartReason = (member: string, refusal: string): string => `needs a restart: ${member} ${refusal}`;
 
 export interface RestoreInput {
   /** The member that comes back. */
@@ -125,10 +142,13 @@ export function planRestore({ member, here, away }: RestoreInput): readonly Inst
     .filter((instance) => instance.ranBefore && !instance.isRunning)
     .map((instance): InstancePlan => ({ instance, steps: [{ kind: 'start' }], reason: 'was stopped by the evacuation' }));
   const fetched = away.map((instance): InstancePlan => {
-    if (instance.canMoveLive) return { instance, steps: [{ kind: 'move', to: member, isLive: true }], reason: 'came from here' };
+    const refusal = instance.policy === 'live-migrate' ? undefined : instance.cpuRefusals?.get(member);
+    if (instance.canMoveLive && refusal === undefined)
+      return { instance, steps: [{ kind: 'move', to: member, isLive: true }], reason: 'came from here' };
     const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: instance.graceMs }] : [];
     const start: EvacuationStep[] = instance.ranBefore ? [{ kind: 'start' }] : [];
-    return { instance, steps: [...stop, { kind: 'move', to: member }, ...start], reason: 'came from here' };
+    const reason = refusal === undefined ? 'came from here' : restartReason(member, refusal);
+    return { instance, steps: [...stop, { kind: 'move', to: member }, ...start], reason };
   });
   return [...started, ...fetched];
 }
@@ -137,7 +157,7 @@ export function planRestore({ member, here, away }: RestoreInput): readonly Inst
 class Spread {
   private readonly extra = new Map<string, number>();
 
-  constructor(private readonly candidates: readonly Candidate[]) {}
+  constructor(readonly candidates: readonly Candidate[]) {}
 
   take(wish: Wish): { readonly chosen: string | undefined; readonly reasons: string } {
     const placement = place(

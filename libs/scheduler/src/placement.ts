@@ -28,6 +28,8 @@ export interface Wish {
   readonly pools: readonly string[];
   /** Networks of its interfaces, by {@link networkKey}. */
   readonly networks: readonly string[];
+  /** Members that will not do for a reason that the caller knows, by name. */
+  readonly unfit?: ReadonlyMap<string, string> | undefined;
   /** Somebody has decided already: no other member will do. */
   readonly member?: string | undefined;
 }
@@ -84,5 +86,5 @@ function refusal(candidate: Candidate, wish: Wish): string | undefined {
   if (pool !== undefined) return `does not have the storage pool ${pool}`;
   const network = wish.networks.find((name) => !candidate.networks.has(name));
   if (network !== undefined) return `does not have the network ${network}`;
-  return undefined;
+  return wish.unfit?.get(candidate.name);
 }

@@ -50,3 +50,9 @@ test('nothing moves that cannot, that would turn the tables, or where the member
   expect(plan({ members: [member('m1', 0, 0), member('m2', 0, 0)] })).toEqual([]);
   expect(plan({ members: [member('m1', 80, 8), { ...member('m2', 0, 0), architecture: 'aarch64' }] })).toEqual([]);
 });
+
+test('a VM goes only to a member that has its CPU flags', () => {
+  const lacking = (...names: string[]) => [machine('m1', 8, { cpuRefusals: new Map(names.map((name) => [name, 'lacks a flag'])) })];
+  expect(plan({ instances: lacking('m2') })).toEqual(['v8 m3']);
+  expect(plan({ instances: lacking('m2', 'm3') })).toEqual([]);
+});

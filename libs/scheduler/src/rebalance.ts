@@ -1,4 +1,4 @@
-import type { InstancePlan, MovableInstance } from './evacuation.js';
+import { type InstancePlan, liveWish, type MovableInstance } from './evacuation.js';
 import { type Candidate, suitable } from './placement.js';
 
 /** How busy a member is. */
@@ -50,7 +50,7 @@ export function planRebalance({ members, candidates, instances, thresholdPercent
     for (const { instance, memoryBytes, cpus } of instances) {
       if (plans.length >= batch) return plans;
       if (instance.location !== busiest.name || !instance.canMoveLive || instance.bound !== undefined) continue;
-      const [target] = suitable(candidates, instance.wish)
+      const [target] = suitable(candidates, liveWish(instance))
         .flatMap((name) => others.get(name) ?? [])
         .toSorted((a, b) => scoreOf(a.now) - scoreOf(b.now));
       if (target === undefined) continue;

@@ -34,6 +34,10 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
     steps: [{ at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` }],
   },
+  'docs/vm-cpus.md': {
+    setup: 'minimal_server; allow_vms; form_cluster two; incus create web --empty --vm -d root,size=16MiB',
+    steps: [{ at: 'incus cluster group get', after: 'has sse2 <$OUTPUT' }],
+  },
   'docs/nbd.md': {
     setup: WITH_V1,
     steps: [

@@ -1,7 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import type { ClusterGroup, ClusterGroupPut, ClusterGroupsPost } from '@incus/api/cluster.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
+import { AUTO_FLAGS, cpuKeys, validateGroupConfig } from '@incus/api/cluster-group-config.js';
 import { quote } from '@incus/api/go-text.js';
 import {
   type ClusterGroupRecord,
@@ -20,6 +21,9 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { sees } from '../access/rights.js';
 import { lifecycleEvent } from '../events/event-hub.js';
+import { ClusterCpus } from '../instances/cluster-cpus.service.js';
+import { requireKnownToMembers } from '../member/newer-keys.js';
+import { type Peers, PeersOf } from '../member/peers.js';
 import { StoreOf } from '../store.port.js';
 import { MembersService } from './members.service.js';
 
@@ -32,6 +36,8 @@ export class GroupsService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(MembersService) private readonly members: MembersService,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   async list(caller: Caller): Promise<ClusterGroup[]> {
@@ -47,8 +53,8 @@ export class GroupsService {
   async create(caller: Caller, post: ClusterGroupsPost): Promise<void> {
     this.members.requireClustered('This server');
     checkName(post.name);
-    const config = post.config ?? {};
-    checkConfig(config);
+    const given = post.config ?? {};
+    const config = { ...given, ...(await this.prepare({}, given, post.members)) };
     await this.store.transaction(async (tx) => {
       insertClusterGroup(tx, post.name, { ...post, config });
       tx.emit(groupEvent(caller, 'cluster-group-created', post.name));
@@ -58,13 +64,18 @@ export class GroupsService {
   /** Members that are in no other group stay, as in the contract. @param change Computes the new content, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: ClusterGroup) => ClusterGroupPut): Promise<void> {
     this.members.requireClustered('This server');
+    const planned = (view: View) => {
+      const group = getClusterGroup(view, name);
+      const put = change(render(view, caller, group));
+      const bound = boundTo(view, group).filter((member) => !put.members.includes(member));
+      return { group, put, config: put.config ?? group.config, members: [...put.members, ...bound] };
+    };
+    const first = await this.store.read(planned);
+    const computed = await this.prepare(first.group.config, first.config, first.members);
     await this.store.transaction(async (tx) => {
-      const group = getClusterGroup(tx, name);
-      const put = change(render(tx, caller, group));
-      const config = put.config ?? group.config;
-      checkConfig(config);
-      const bound = boundTo(tx, group).filter((member) => !put.members.includes(member));
-      updateClusterGroup(tx, group.id, { description: put.description, members: [...put.members, ...bound], config });
+      const { group, put, config, members } = planned(tx);
+      validateGroupConfig(config);
+      updateClusterGroup(tx, group.id, { description: put.description, members, config: { ...config, ...computed } });
       const context = { description: put.description, members: put.members };
       tx.emit(groupEvent(caller, 'cluster-group-updated', name, context));
     });
@@ -94,6 +105,14 @@ export class GroupsService {
       tx.emit(groupEvent(caller, 'cluster-group-deleted', name));
     });
   }
+
+  /** Checks a configuration. @returns The values that replace `auto`. @throws Fault `invalid` */
+  private async prepare(before: ConfigMap, config: ConfigMap, members: readonly string[]): Promise<ConfigMap> {
+    validateGroupConfig(config);
+    await requireKnownToMembers(this.peers, before, config);
+    const { flags } = cpuKeys('x86_64');
+    return config[flags] === AUTO_FLAGS ? { [flags]: (await this.cpus.flagsOfAll(members)).join(',') } : {};
+  }
 }
 
 const render = (view: View, caller: Caller, { name, description, members, config }: ClusterGroupRecord): ClusterGroup => ({
@@ -110,14 +129,6 @@ const render = (view: View, caller: Caller, { name, description, members, config
       .map((project) => link(DEFAULT_PROJECT, 'projects', project)),
   ],
 });
-
-/** Other keys describe the processors of virtual machines. @throws Fault */
-function checkConfig(config: ConfigMap): void {
-  for (const key of Object.keys(config)) {
-    if (/^instances\.vm\.cpu\.[^.]+\.(baseline|flags)$/.test(key)) throw notImplemented(`cluster group configuration key "${key}"`);
-    if (!key.startsWith('user.')) throw invalid(`Invalid cluster group configuration key ${quote(key)}`);
-  }
-}
 
 /** Its members that are in no other group. */
 const boundTo = (view: View, group: ClusterGroupRecord): string[] =>

@@ -37,10 +37,24 @@ test('other keys are refused', async () => {
     return [status, error];
   };
   expect(await set('rack')).toEqual([400, 'Invalid cluster group configuration key "rack"']);
-  expect(await set('instances.vm.cpu.x86_64.baseline')).toEqual([
-    501,
-    'Not implemented: cluster group configuration key "instances.vm.cpu.x86_64.baseline"',
+  expect(await set('instances.vm.cpu.z80.baseline')).toEqual([
+    400,
+    'Invalid cluster group configuration key "instances.vm.cpu.z80.baseline"',
   ]);
+});
+
+test('a CPU model is stored if it is well formed, and auto needs kvm64', async () => {
+  const set = async (baseline: string, flags: string): Promise<string> =>
+    (await slice.ask('PATCH', GROUP, { config: { 'instances.vm.cpu.x86_64.baseline': baseline, 'instances.vm.cpu.x86_64.flags': flags } }))
+      .error;
+  expect(await set('EPYC-v2', 'avx2, -svm,phys-bits=42')).toBe('');
+  expect(await set('-kernel', '')).toContain('expected the name of a CPU model');
+  for (const flags of ['avx,,aes', 'auto,avx', 'a b']) expect(await set('kvm64', flags)).toContain('a list of CPU flags');
+  expect(await set('host', 'auto')).toContain('only supported on "x86_64" with the "kvm64" baseline');
+  expect(await config()).toEqual({
+    'instances.vm.cpu.x86_64.baseline': 'EPYC-v2',
+    'instances.vm.cpu.x86_64.flags': 'avx2, -svm,phys-bits=42',
+  });
 });
 
 test('a group says who was placed in it and which projects are limited to it', async () => {

@@ -137,7 +137,8 @@ export class EvacuationService {
       await this.enter(node.id, 'restore', '');
       await this.leave(node.id, node.state === 'created' ? 'created' : 'evacuated', 'Failed to restore instances', async () => {
         await this.networks.resume();
-        const [{ instances: here }, away] = await Promise.all([this.instances.of(node), this.instances.from(node)]);
+        const [{ instances: here }, gone] = await Promise.all([this.instances.of(node), this.instances.from(node)]);
+        const away = await this.instances.withCpuRefusals(gone);
         const watcher = {
           ...watching(operation, []),
           arrived: (instance: { readonly id: number }) => this.mark(instance.id, node.id, false),

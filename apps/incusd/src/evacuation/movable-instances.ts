@@ -10,10 +10,12 @@ import {
   type Evacuation,
   type EvacuationInput,
   type EvacuationMode,
+  liveWishIfMet,
   type MovableInstance,
   planEvacuation,
 } from '@incus/scheduler/evacuation.js';
 import { type Candidate, suitable } from '@incus/scheduler/placement.js';
+import { ClusterCpus } from '../instances/cluster-cpus.service.js';
 import { hostShutdownMs } from '../instances/instance-power.service.js';
 import { InstanceRuntime } from '../instances/instance-runtime.js';
 import { wantsAutostart } from '../instances/instance-recovery.js';
@@ -32,6 +34,7 @@ export class MovableInstances {
     @Inject(PlacementScriptlet) private readonly scriptlet: PlacementScriptlet,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(RemoteInstances) private readonly remote: RemoteInstances,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
   ) {}
 
   /** Those on a member, and where else there is room. */
@@ -51,8 +54,18 @@ export class MovableInstances {
     return this.store.readNow((view) => records.map((record) => this.describe(view, record, running.has(record.id))));
   }
 
+  /** Adds to each running VM which members lack a CPU flag that it uses. */
+  async withCpuRefusals(instances: readonly MovableInstance[]): Promise<MovableInstance[]> {
+    const live = this.store.readNow((view) =>
+      instances.flatMap(({ id, canMoveLive }) => (canMoveLive ? (findInstanceById(view, id) ?? []) : [])),
+    );
+    const refusals = await this.cpus.refusals(live);
+    return instances.map((instance) => ({ ...instance, cpuRefusals: refusals.get(instance.id) }));
+  }
+
   /** As `planEvacuation`, and where the operator has a scriptlet for it, that says where each one goes. @throws Fault */
-  async plan(input: EvacuationInput): Promise<Evacuation> {
+  async plan(given: EvacuationInput): Promise<Evacuation> {
+    const input = { ...given, instances: await this.withCpuRefusals(given.instances) };
     const first = planEvacuation(input);
     if (!this.scriptlet.isSet) return first;
     const others = input.candidates.filter(({ name }) => name !== input.member);
@@ -62,7 +75,9 @@ export class MovableInstances {
       if (record === undefined || !steps.some((step) => step.kind === 'move')) continue;
       const { name, type, project, expandedConfig: config, expandedDevices: devices } = record;
       const request = { reason: 'evacuation', name, type, project, config, devices } as const;
-      decided.set(instance.id, await this.scriptlet.choose(request, suitable(others, instance.wish)));
+      const isLive = steps.some((step) => step.kind === 'move' && step.isLive === true);
+      const wish = isLive ? liveWishIfMet(instance, others) : instance.wish;
+      decided.set(instance.id, await this.scriptlet.choose(request, suitable(others, wish)));
     }
     const instances = input.instances.map((one) => ({ ...one, wish: { ...one.wish, member: decided.get(one.id) } }));
     return planEvacuation({ ...input, instances });

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { messageOf } from '@incus/base/fault.js';
 import { expiryAfter } from '@incus/api/expiry.js';
-import { parseCpuLimit, parseMemoryLimit } from '@incus/api/instance-limits.js';
+import { cpuCount, parseCpuLimit, parseMemoryLimit } from '@incus/api/instance-limits.js';
 import type { Resources } from '@incus/api/resources.js';
 import { ServerConfigValues } from '@incus/api/server-config.js';
 import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
@@ -80,10 +80,11 @@ export class RebalanceScheduler {
     const nodes = nodesNow(this.store).filter((node) => node.state === 'created' && this.peers.isReachable(node));
     const members = await Promise.all(nodes.map((node) => this.loadOf(node)));
     const found = await Promise.all(nodes.map((node) => this.instances.of(node)));
+    const instances = await this.instances.withCpuRefusals(found.flatMap((one) => one.instances));
     const plans = planRebalance({
       members,
       candidates: found[0]?.candidates ?? [],
-      instances: found.flatMap(({ instances }) => instances).flatMap((instance) => this.weigh(instance, members)),
+      instances: instances.flatMap((instance) => this.weigh(instance, members)),
       thresholdPercent: this.setting('cluster.rebalance.threshold'),
       batch: this.setting('cluster.rebalance.batch'),
     });
@@ -122,8 +123,7 @@ export class RebalanceScheduler {
     if (restsUntil !== undefined && restsUntil.getTime() > this.clock.nowMs()) return [];
     const memoryTotal = members.find(({ name }) => name === instance.location)?.memoryTotal ?? 0;
     const memoryBytes = parseMemoryLimit(expandedConfig['limits.memory'] || '1GiB', memoryTotal) ?? 0;
-    const limit = parseCpuLimit(expandedConfig['limits.cpu']);
-    return [{ instance, memoryBytes, cpus: limit === undefined ? 1 : limit.kind === 'count' ? limit.count : limit.cpus.length }];
+    return [{ instance, memoryBytes, cpus: cpuCount(parseCpuLimit(expandedConfig['limits.cpu'])) ?? 1 }];
   }
 
   private noteMove(id: number): Promise<void> {

@@ -20,6 +20,8 @@ import { requireExternalOfNic } from '../networks/ovn/external-addresses.js';
 import { Settings } from '../config/settings.js';
 import { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { requireKnownToMembers } from '../member/newer-keys.js';
+import { type Peers, PeersOf } from '../member/peers.js';
 import { devicesOfType } from './instance-spec.js';
 import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../store.port.js';
@@ -100,6 +102,7 @@ export class ConfigChecks {
     @InstanceDriversOf private readonly drivers: InstanceDrivers,
     @Settings private readonly settings: Settings,
     @Inject(DriverFactsService) private readonly driverFacts: DriverFactsService,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** Whether this member can have instances of a type at all. @throws Fault `invalid` */
@@ -156,9 +159,15 @@ export class ConfigChecks {
     }
   }
 
-  /** What takes time: long documents, and what only a driver can judge, with a program. @throws Fault `invalid` */
-  async raw(whole: ConfigMap, known: Pick<Known, 'config' | 'isArriving'> = {}): Promise<void> {
-    const config = changedValues(whole, known.config);
+  /** Every member has to know the keys and device options that are new in `parts`. @throws Fault `invalid` */
+  knownToMembers(parts: Parts, { config = {}, devices = {} }: Pick<Known, 'config' | 'devices'> = {}): Promise<void> {
+    return requireKnownToMembers(this.peers, config, parts.config, { before: devices, after: parts.devices });
+  }
+
+  /** What takes time: long documents, what only a driver can judge, with a program, and what other members know. @throws Fault `invalid` */
+  async raw(parts: Parts, known: Pick<Known, 'config' | 'devices' | 'isArriving'> = {}): Promise<void> {
+    await this.knownToMembers(parts, known);
+    const config = changedValues(parts.config, known.config);
     for (const { key, text } of known.isArriving === true ? [] : yamlDocuments(config)) {
       const problem = text.length > SHORT_DOCUMENT_MAX ? await readDocument('yamlError', text) : undefined;
       if (problem !== undefined) throw invalid(problem, { key });

@@ -97,7 +97,7 @@ export class InstanceChangeService implements EphemeralRemover {
   /** @throws Fault for a change that would be refused, before an operation is made. */
   async check(current: InstanceRecord, put: InstancePut): Promise<void> {
     await this.store.read((view) => this.preview(view, current, put));
-    await this.checks.raw(put.config, { config: current.expandedConfig });
+    await this.checks.raw(put, { config: current.expandedConfig, devices: current.expandedDevices });
   }
 
   /**
@@ -118,7 +118,7 @@ export class InstanceChangeService implements EphemeralRemover {
         demandReferences(view, caller, current.project, put, current);
         return { before: current, after: this.preview(view, current, put) };
       });
-      await this.checks.raw(after.config, { config: before.expandedConfig });
+      await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
       const complete = withCloudInitId(
         before,
         await this.withNames(

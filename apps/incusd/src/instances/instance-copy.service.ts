@@ -117,7 +117,7 @@ export class InstanceCopyService {
         this.store.readNow((view) => findSource(view, sourceProject, sourceName)),
       );
     const original = await this.store.read((view) => findSource(view, sourceProject, sourceName));
-    await this.checks.raw(post.config, original.snapshot ?? original.instance);
+    await this.checks.raw(post, original.snapshot ?? original.instance);
     const plan = await this.store.read((view) =>
       this.plan(view, caller, post, { name, source: findSource(view, sourceProject, sourceName) }),
     );

@@ -107,7 +107,7 @@ export class InstanceCreateService {
     const name = post.name === '' ? this.names.free(caller.project) : post.name;
     requireName(instanceNameError, name);
     await this.checks.runnable(type);
-    await this.checks.raw(post.config);
+    await this.checks.raw(post);
     const architecture = architectureName(
       post.architecture !== '' ? post.architecture : (image?.architecture ?? architectureOfNode(process.arch)),
     );

@@ -16,6 +16,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { ImageSource, isRemote, type SourceImage } from '../images/image-source.port.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
+import { ClusterCpus } from './cluster-cpus.service.js';
 import { GROUP_KEY, PlacementFacts } from './placement-facts.js';
 import { PlacementScriptlet } from './placement-scriptlet.js';
 import { requestedProfiles } from './requested-profiles.js';
@@ -40,6 +41,7 @@ export class InstancePlacement {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
     @Inject(PlacementScriptlet) private readonly scriptlet: PlacementScriptlet,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
     @ImageSource private readonly images: ImageSource,
     @Log private readonly log: Log,
   ) {}
@@ -106,21 +108,24 @@ export class InstancePlacement {
    * Where an instance moves to.
    *
    * @param target A member's name or `@GROUP`: then not where it is. @param project The one it will be in.
+   * @param isLive It keeps running, so a member of the group needs its CPU flags.
    * @throws Fault `not-found`, `invalid`, `forbidden`; `internal` when no member will do
    */
   async chooseForMove(
     caller: Caller,
     instance: InstanceRecord,
     target: string,
-    project = instance.project,
+    project: string,
+    isLive: boolean,
   ): Promise<{ readonly node: NodeRecord; readonly group: string }> {
     const group = target.startsWith('@') ? target.slice(1) : '';
     const { name, type, architecture, expandedConfig: config, expandedDevices: devices, location } = instance;
+    const unfit = isLive && group !== '' ? (await this.cpus.refusals([instance])).get(instance.id) : undefined;
     const { candidates, wish } = this.store.readNow((view) => {
       checkTarget(view, caller, target, project);
       return {
         candidates: this.facts.candidates(view),
-        wish: this.facts.wish(view, project, { devices, architectures: [architecture], group }),
+        wish: { ...this.facts.wish(view, project, { devices, architectures: [architecture], group }), unfit },
       };
     });
     const request = { reason: 'relocation', project, name, type, config, devices } as const;

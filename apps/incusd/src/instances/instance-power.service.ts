@@ -18,6 +18,7 @@ import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
 import { WarningsService } from '../warnings/warnings.service.js';
 import { requireDescribable } from './backups/backup-description.js';
+import { ClusterCpus } from './cluster-cpus.service.js';
 import { EphemeralRemover } from './ephemeral-remover.port.js';
 import { IdMaps, isIsolated } from './id-maps.js';
 import { eventOf } from './instance-events.js';
@@ -76,6 +77,7 @@ export class InstancePowerService {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
     @Inject(InstanceTemplates) private readonly templates: InstanceTemplates,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @NicAttachments private readonly networks: NicAttachments,
@@ -199,7 +201,9 @@ export class InstancePowerService {
     await this.templates.applyPending(instance, spec);
     await this.snapshots.beforeStart(caller, instance, signal);
     if (!isStateful) await this.memory.drop(instance, spec);
-    const started = isStateful ? this.memory.start(instance, spec, signal) : driver.start(spec, signal);
+    const started = isStateful
+      ? this.memory.start(instance, spec, signal)
+      : driver.start(await this.cpus.withModel(instance, spec), signal);
     const handle = await started.catch(async (error: unknown) => {
       // A refusal says everything; the log is of an earlier start then.
       if (error instanceof Fault && error.kind !== 'internal') throw error;

@@ -16,6 +16,7 @@ import { ConsoleController } from './console/console.controller.js';
 import { DebugController } from './debug/debug.controller.js';
 import { ConsoleService } from './console/console.service.js';
 import { ScreenService } from './console/screen.service.js';
+import { ClusterCpus } from './cluster-cpus.service.js';
 import { ConfigChecks } from './config-checks.js';
 import { EphemeralRemover } from './ephemeral-remover.port.js';
 import { ExecController } from './exec/exec.controller.js';
@@ -112,6 +113,7 @@ import { NvramService } from './nvram/nvram.service.js';
     DescriptionKeeper,
     PoolScan,
     RecoverService,
+    ClusterCpus,
     ConfigChecks,
     ConsoleService,
     ScreenService,
@@ -175,6 +177,7 @@ import { NvramService } from './nvram/nvram.service.js';
   exports: [
     InstanceAclsReconciler,
     InstanceBackupKind,
+    ClusterCpus,
     ConfigChecks,
     GuestEvents,
     InstanceFiles,

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ClusterMember } from '@incus/api/cluster.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { cpuCount, parseCpuLimit } from '@incus/api/instance-limits.js';
 import { parseByteSize } from '@incus/api/units.js';
 import { findNodeById, listNodes } from '@incus/db/repositories/nodes.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
@@ -154,10 +154,9 @@ function argumentsOf({ name, args, named }: HostCall, names: readonly string[]):
 
 /** What limits let the instance use; 0: nothing is said. */
 function resourcesOf({ config, devices }: PlacementRequest): Readonly<Record<string, number>> {
-  const cpus = config['limits.cpu'] ?? '';
   const root = devicesOfType(devices, 'disk').find(([, disk]) => disk['path'] === '/');
   return {
-    cpu_cores: /^\d*$/.test(cpus) ? Number(cpus) : parseNumberRanges(cpus).length,
+    cpu_cores: cpuCount(parseCpuLimit(config['limits.cpu'])) ?? 0,
     memory_size: parseByteSize(config['limits.memory'] ?? ''),
     root_disk_size: parseByteSize(root?.[1]['size'] ?? ''),
   };

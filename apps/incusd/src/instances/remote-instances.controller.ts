@@ -6,11 +6,12 @@ import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { sync } from '../http/reply.js';
 import type { RemoteInstance, RequestOf } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
+import { ClusterCpus } from './cluster-cpus.service.js';
 import { InstanceRuntime } from './instance-runtime.js';
 import { InstanceStateService } from './instance-state.service.js';
 import { ProfileRollout } from './profile-rollout.service.js';
 
-/** Requests of other members about instances of this one: their states for lists, and changed profiles. */
+/** Requests of other members about instances of this one: their states for lists, their CPUs, and changed profiles. */
 @Controller()
 export class RemoteInstancesController {
   constructor(
@@ -19,7 +20,13 @@ export class RemoteInstancesController {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstanceStateService) private readonly states: InstanceStateService,
     @Inject(ProfileRollout) private readonly rollout: ProfileRollout,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
   ) {}
+
+  @Serves('cpus')
+  async reportCpus({ ids }: RequestOf<'cpus'>): Promise<AnswerTo<'cpus'>> {
+    return sync(await this.cpus.report(ids));
+  }
 
   @Serves('followProfile')
   async applyProfile({ profile, ids }: RequestOf<'followProfile'>): Promise<AnswerTo<'followProfile'>> {

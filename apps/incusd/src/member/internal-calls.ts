@@ -4,6 +4,7 @@ import type { StatusCode } from '@incus/api/envelope.js';
 import { configMap, devicesMap, integer, text } from '@incus/api/go-json.schema.js';
 import type { InstanceState } from '@incus/api/instance-state.js';
 import type { Operation } from '@incus/api/operation.js';
+import type { HostCpu, RunningCpu } from '@incus/drivers/instance/cpu-features.js';
 import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
 
@@ -21,6 +22,14 @@ export interface RemoteInstance {
   readonly code: StatusCode;
   /** When it was asked for. */
   readonly state: InstanceState | null;
+}
+
+/** What a member reports about CPUs. */
+export interface CpuReport {
+  /** Absent when it cannot run VMs. */
+  readonly host?: HostCpu | undefined;
+  /** By id: those of the requested VMs that run there and respond. */
+  readonly running: Readonly<Record<string, RunningCpu>>;
 }
 
 /** What a profile held, or is about to hold. */
@@ -143,6 +152,14 @@ export const INTERNAL_CALLS = {
     path: '/internal/cluster/instances',
     request: z.object({ ids: z.array(integer), with_state: z.boolean() }),
     reply: json<Readonly<Record<string, RemoteInstance>>>(),
+    isRepeatable: true,
+  },
+  /** Members of versions without CPU models answer 404. */
+  cpus: {
+    method: 'POST',
+    path: '/internal/cluster/cpus',
+    request: z.object({ ids: z.array(integer) }),
+    reply: json<CpuReport>(),
     isRepeatable: true,
   },
   /** @returns What failed, a line each. */

@@ -1,3 +1,4 @@
+import { GROUP_CONFIG_TEXTS } from '@incus/api/cluster-group-config.js';
 import { deviceRules, type DeviceKind } from '@incus/api/device-config-keys.js';
 import { DEVICE_TEXTS } from '@incus/api/device-config-texts.js';
 import { INSTANCE_CONFIG_KEYS, type InstanceConfigKey, instanceConfigKey, PROCESS_LIMITS } from '@incus/api/instance-config-keys.js';
@@ -38,6 +39,7 @@ const USER_CHECKS: Checks = { 'user.*': anything };
 export function configurationMetadata(): MetadataConfiguration {
   const configs: MetadataConfig = {
     cluster: grouped(() => 'cluster', described({ ...MEMBER_CONFIG_CHECKS, ...USER_CHECKS }, { ...MEMBER_CONFIG_TEXTS, ...USER_KEYS })),
+    cluster_group: grouped(() => 'common', clusterGroup()),
     devices: Object.fromEntries(
       [...new Set([...SUPPORTED_DEVICES.container, ...SUPPORTED_DEVICES['virtual-machine']])]
         .filter((kind) => kind !== 'none')
@@ -85,6 +87,12 @@ function described(checks: Checks, texts: KeyTexts, more: (name: string) => Fact
       const initial = initially === undefined ? {} : { defaultdesc: initially };
       return [[name, inOrder({ type: typeAccepted(check), ...initial, ...more(name), shortdesc: about, longdesc: '' })] as const];
     });
+}
+
+/** All its values are text. */
+function clusterGroup(): Described {
+  const texts = { ...GROUP_CONFIG_TEXTS, ...USER_KEYS };
+  return described(Object.fromEntries(Object.keys(texts).map((name) => [name, anything])), texts);
 }
 
 /** The contract has the fields in the order of their names. */

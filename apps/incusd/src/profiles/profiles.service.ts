@@ -54,7 +54,7 @@ export class ProfilesService {
     checkProfileName(post.name);
     this.store.readNow((view) => demandReferences(view, caller, caller.project, post));
     this.checks.profile(post, caller.project);
-    await this.checks.raw(post.config);
+    await this.checks.raw(post);
     return this.store.transaction(async (tx) => {
       const project = getProject(tx, home(tx, caller));
       await insertProfile(tx, project, post.name, post);
@@ -82,7 +82,7 @@ export class ProfilesService {
     const put = change(render(caller, current));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, put, current));
     this.checks.profile(put, caller.project, { ...current, held: current.devices });
-    await this.checks.raw(put.config, current);
+    await this.checks.raw(put, current);
     await this.users.profileChanging(caller, current, put, () =>
       this.store.transaction(async (tx) => {
         const now = getProfile(tx, home(tx, caller), name);

@@ -82,6 +82,16 @@ describe('limits', () => {
     expect(await refusal(slice.ask('PATCH', `/1.0/projects/${where}`, { config: { 'limits.cpu': '4' } }))).toContain("can't be pinned");
   });
 
+  test('a CPU topology counts as the product of its fields', async () => {
+    const where = await project({ 'limits.cpu': '7' }, { 'limits.cpu': '1' });
+    const vm = (limit: string) => {
+      const post = { name: 'v1', type: 'virtual-machine', source: { type: 'none' }, config: { 'limits.cpu': limit } };
+      return slice.ask('POST', `/1.0/instances?project=${where}`, post);
+    };
+    expect(await refusal(vm('sockets=2,cores=2,threads=2'))).toContain('Reached maximum aggregate value');
+    await made(vm('sockets=2,cores=3'));
+  });
+
   test('of disk count volumes and root disks, of one pool alone where it has its own', async () => {
     const where = await project({ 'limits.disk': '300MiB', 'limits.disk.pool.small': '10MiB' });
     await made(make(where, 'c1'));

@@ -425,6 +425,7 @@ export const supportedExtensions = (): readonly string[] => LIST;
 /** Of releases after 6.0, in their order. */
 const LATER: readonly string[] = [
   'clustering_groups_config',
+  'clustering_groups_vm_cpu_definition',
   'network_address_set',
   'network_address_set_ip_ranges',
   'memory_hotplug',
@@ -454,6 +455,7 @@ const LATER: readonly string[] = [
   'network_allocations_project',
   'instances_debug_repair',
   'storage_volume_nbd',
+  'instance_limits_cpu_topology',
   'instance_nbd',
   'instance_nvram',
   'instance_nvram_bulk_update',

@@ -4,6 +4,7 @@ import type { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { ConfigChecks } from '../instances/config-checks.js';
 import type { Log } from '../log.js';
 import type { ServerCertificate } from '../member/certificate.js';
+import type { Peers } from '../member/peers.js';
 import type { ThisMember } from '../member/this-member.js';
 import type { NetworkDrivers } from '../networks/network-drivers.port.js';
 import { networkDriversProvider } from '../networks/networks.module.js';
@@ -27,7 +28,7 @@ export async function driversOf(settings: Settings, log: Log): Promise<Drivers> 
     networks: networkDriversProvider.useFactory(settings, nobody, { id: 1 } as ThisMember, log, {} as OvnSettings),
     checks: (view) => {
       const store = { readNow: <T>(work: (view: View) => T): T => work(view) } as unknown as Store;
-      return new ConfigChecks(store, new Map(), settings, undefined as unknown as DriverFactsService);
+      return new ConfigChecks(store, new Map(), settings, undefined as unknown as DriverFactsService, undefined as unknown as Peers);
     },
   };
 }

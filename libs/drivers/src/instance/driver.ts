@@ -178,6 +178,8 @@ export interface InstanceSpec {
   /** Of a virtual machine, the root disk first. Containers have none. */
   readonly disks?: readonly DiskSpec[];
   readonly nics: readonly NicSpec[];
+  /** The CPU of a VM that boots, in QEMU's names: a model such as `kvm64`, and flags such as `avx2` or `-svm`. Default: the host's. */
+  readonly cpuModel?: { readonly baseline: string; readonly flags: readonly string[] };
   /** Devices of a virtual machine that are TPMs. */
   readonly tpms?: readonly string[];
   /** Hardware of the host that a virtual machine gets. Containers get device files, which are mounts. */

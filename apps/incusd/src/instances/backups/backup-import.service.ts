@@ -85,7 +85,7 @@ export class BackupImportService {
     return this.uploads.receive(caller, body, async (file) => {
       const backup = await readBackupIndex(file, caller.signal);
       await this.checks.runnable(typeOf(backup));
-      await this.checks.raw(backup.config.container.config, { isArriving: true });
+      await this.checks.raw(backup.config.container, { isArriving: true });
       const plan = this.store.readNow((view) => this.plan(view, caller, backup, wish));
       const { project, name } = plan.instance;
       return {

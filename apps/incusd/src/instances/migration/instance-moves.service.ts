@@ -23,6 +23,7 @@ import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import { StoreOf } from '../../store.port.js';
 import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
+import { ClusterCpus } from '../cluster-cpus.service.js';
 import { ConfigChecks } from '../config-checks.js';
 import { IdMaps } from '../id-maps.js';
 import { eventOf } from '../instance-events.js';
@@ -78,6 +79,7 @@ export class InstanceMoves implements InstanceMover {
     @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
     @Inject(BackupFiles) private readonly backups: BackupFiles,
     @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
@@ -153,13 +155,14 @@ export class InstanceMoves implements InstanceMover {
     const plan = this.store.readNow((view) =>
       planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks),
     );
-    await this.checks.raw(plan.after.config, { config: instance.expandedConfig });
+    await this.checks.raw(plan.after, { config: instance.expandedConfig, devices: instance.expandedDevices });
     const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };
     const isInPlace = plan.from.pool === plan.to.pool && plan.from.key === plan.to.key;
     if (target.id === this.thisMember.id) await this.moveHere(caller, instance, plan, move, options, signal);
     else {
       const isShared = isInPlace && this.specs.isShared(instance);
       const isLive = this.runtime.isRunning(instance.id);
+      if (isLive) await this.cpus.requireFit(instance, target);
       if (isShared && !isLive) await this.handOver(caller, instance, plan, move);
       else await this.moveThere(caller, instance, { plan, move, target, options, isLive, isShared }, signal);
     }

@@ -71,7 +71,7 @@ export class InstancePostService {
     const after = { devices: { ...instance.devices, ...post.Devices }, profiles: post.Profiles ?? instance.profiles };
     this.store.readNow((view) => demandReferences(view, caller, project, after, isLeaving ? undefined : instance));
     const { node, group } =
-      target === '' ? { node: undefined, group: '' } : await this.placement.chooseForMove(caller, instance, target, project);
+      target === '' ? { node: undefined, group: '' } : await this.placement.chooseForMove(caller, instance, target, project, post.live);
     if (node?.id === this.thisMember.id) throw invalid('Requested target server is the same as current server');
     if (node?.state === 'evacuated' || node?.state === 'evacuating') throw new Fault('forbidden', 'Cluster member is evacuated');
     // Who asks for a move without state has the instance stopped for it.

@@ -82,7 +82,7 @@ export class MigrationSinkService {
     if (post.source.live === true) throw liveMigration();
     const name = post.name === '' ? this.names.free(caller.project) : post.name;
     requireName(instanceNameError, name);
-    await this.checks.raw(post.config, known);
+    await this.checks.raw(post, known);
     const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
     if (existing !== undefined) demandInstanceRefresh(caller, name);
     const take = existing === undefined ? await this.creation(caller, post, name, known) : this.refresh(caller, post, existing);
@@ -207,7 +207,7 @@ export class MigrationSinkService {
   ): Promise<void> {
     const profiles = this.store.readNow((view) => requestedProfiles(view, effectiveProject(view, project, 'profiles'), instance.profiles));
     for (const snapshot of snapshots) {
-      await this.checks.raw(snapshot.config, { isArriving: true });
+      await this.checks.raw(snapshot, { isArriving: true });
       this.checks.instance(instance.type, { own: snapshot, expanded: expand(snapshot, profiles), name: instance.name }, project, {
         isArriving: true,
       });

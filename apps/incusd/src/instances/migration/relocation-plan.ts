@@ -3,6 +3,7 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
 import { listInstanceSnapshots, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
@@ -64,6 +65,9 @@ export function planRelocation(
     ...renewed,
     ...(changes.group === undefined ? {} : { [GROUP_KEY]: changes.group }),
   };
+  // As in Incus, an instance that is moved to a member outside its group leaves the group.
+  if (changes.nodeId !== instance.nodeId && findNodeById(view, changes.nodeId)?.groups.includes(config[GROUP_KEY] ?? '') !== true)
+    delete config[GROUP_KEY];
   const devices = withRoot(
     instance,
     { ...instance.devices, ...changes.devices },

@@ -122,6 +122,7 @@ export class RecoverService {
       for (const found of pool.volumes) {
         try {
           const planned = found.kind === 'instance' ? [this.store.readNow((view) => this.plan(view, pool, found))] : [];
+          for (const { instance } of planned) await this.checks.knownToMembers(instance);
           await pool.driver.admitVolume?.(pool.spec, refOf({ type: 'custom', ...found }));
           instances.push(...planned);
         } catch (error) {

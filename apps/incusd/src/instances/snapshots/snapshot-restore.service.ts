@@ -91,6 +91,7 @@ export class SnapshotRestoreService {
         trusted: restored.config,
       };
       this.store.readNow((view) => admit(view, this.checks, restored, origin));
+      await this.checks.knownToMembers(restored, instance);
       await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
       const wasRunning = this.runtime.isRunning(instanceId);
       if (wasRunning) await this.power.interrupt(instance, { force: true, timeoutMs: 0 });

@@ -19,7 +19,8 @@ export function assignCpus(
     // All of them are still not all of the host's.
     if (offered.length > 0 && offered.length < online.length) return assignCpus(limit, offered, taken) ?? offered;
   }
-  if (parsed === undefined) return undefined;
+  // Only VMs can have a topology.
+  if (parsed === undefined || parsed.kind === 'topology') return undefined;
   if (parsed.kind === 'set') {
     const usable = parsed.cpus.filter((cpu) => online.includes(cpu));
     // A set of CPUs that are all gone would keep the instance from ever starting.

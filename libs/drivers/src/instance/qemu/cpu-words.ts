@@ -1,9 +1,10 @@
 import { isFalse } from '@incus/api/go-text.js';
 import type { InstanceSpec } from '../driver.js';
+import { formatCpuOption, parseCpuOption } from './cpu-option.js';
 import type { Topology } from './cpu-topology.js';
 import type { GuestHardware } from './guest-hardware.js';
 import { hypervFlags } from './hyperv.js';
-import { listed, type Words } from './qemu-options.js';
+import { device, listed, type Words } from './qemu-options.js';
 
 /** The part of a VM's plan that decides its CPUs. */
 export interface CpuPlan {
@@ -15,12 +16,28 @@ export interface CpuPlan {
 
 /** QEMU's options for the CPUs of a VM. Pure. */
 export function cpuWords(plan: CpuPlan): Words {
-  return ['-cpu', cpuOption(plan), ...listed('-smp', '', { ...plan.topology })];
+  const { cpus, maxcpus, sockets, cores, threads, afterGap = [] } = plan.topology;
+  return [
+    ...['-cpu', cpuOption(plan)],
+    // This fills the first places.
+    ...listed('-smp', '', { cpus: cpus - afterGap.length, maxcpus, sockets, cores, threads }),
+    ...afterGap.flatMap(({ driver, place }, index) => device({ driver, id: `qemu_cpu${index}`, ...place })),
+  ];
 }
 
 function cpuOption(plan: CpuPlan): string {
-  const { spec, accelerator } = plan;
+  const { spec, accelerator, topology } = plan;
   // On arm64 a guest has no virtualization extensions unless the machine type is given them.
   const nesting = isFalse(spec.config['security.nesting']) && spec.architecture === 'x86_64' ? ['svm=off', 'vmx=off'] : [];
-  return [accelerator === 'kvm' ? 'host' : 'max', ...nesting, ...hypervFlags(plan)].join(',');
+  const { model, properties } = parseCpuOption([topology.model ?? bootOption(plan), ...nesting].join(','));
+  return formatCpuOption({ model: model === 'host' && accelerator === 'tcg' ? 'max' : model, properties });
+}
+
+/** For a VM that boots. It keeps this through every stateful stop and live migration, as `Topology.model`. */
+function bootOption(plan: CpuPlan): string {
+  const { spec, accelerator, topology } = plan;
+  const { baseline = 'host', flags = [] } = spec.cpuModel ?? {};
+  // Without it a guest on an AMD host does not see the threads. QEMU does not emulate it.
+  const threads = spec.architecture === 'x86_64' && accelerator === 'kvm' && (topology.threads ?? 1) > 1 ? ['topoext'] : [];
+  return [baseline, ...threads, ...hypervFlags(plan), ...flags].join(',');
 }

@@ -21,7 +21,8 @@ function guest(): { readonly monitor: QmpClient; readonly removed: string[] } {
   return { monitor: { run } as unknown as QmpClient, removed };
 }
 
-const spec = (limit: string): InstanceSpec => ({ id: 1, config: { 'limits.cpu': limit } }) as unknown as InstanceSpec;
+const spec = (limit: string): InstanceSpec =>
+  ({ id: 1, architecture: 'x86_64', config: { 'limits.cpu': limit } }) as unknown as InstanceSpec;
 const host = (accelerator: QemuHost['accelerator']): QemuHost =>
   ({ accelerator, cpus: [0, 1], numaNodes: new Map() }) as unknown as QemuHost;
 

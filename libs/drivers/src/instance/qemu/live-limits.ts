@@ -1,11 +1,12 @@
-import { parseCpuLimit } from '@incus/api/instance-limits.js';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { cpuCount, parseCpuLimit } from '@incus/api/instance-limits.js';
+import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { cpusOfNodes } from '../../host/numa-nodes.js';
 import { runOk } from '../../host/process.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec } from '../driver.js';
 import { formatCpuset } from '../lxc/cpu-assignment.js';
+import { cpusFor, type Pin, pinsOf, requireNodes } from './cpu-placement.js';
+import { canPlugCpus, placesOf, pluggedCpus } from './cpu-topology.js';
 import { setMemory } from './machine-memory.js';
 import { isLimited, throttleOf } from './qemu-disks.js';
 import { deviceId, nodeName, otherNode } from './qemu-names.js';
@@ -20,23 +21,28 @@ interface CpuPlace {
   readonly 'qom-path'?: string;
 }
 
-/** CPUs of the host that the guest may use. With `balanced` nodes, machines take turns by their ids. */
-export function cpusFor({ id, config }: Pick<InstanceSpec, 'id' | 'config'>, { cpus, numaNodes }: QemuHost): readonly number[] {
-  const nodes = [...numaNodes].filter(([, on]) => on.length > 0).map(([node]) => node);
-  const limit = config['limits.cpu.nodes'];
-  const chosen = limit === 'balanced' ? (nodes[id % nodes.length] ?? '') : (limit ?? '');
-  return cpusOfNodes(String(chosen), numaNodes, []) ?? cpus;
-}
-
 /**
- * Gives a running guest as many processors as `limits.cpu` says, and each its own of the host where that names some.
+ * Gives a running guest as many CPUs as `limits.cpu` says, and pins them where it names CPUs of the host.
  * An emulated guest keeps those that it has until its next start.
- * @throws Fault `invalid` for more than QEMU has places for
+ * @throws Fault `invalid` for a change that needs a new QEMU
  */
 export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<void> {
-  const limit = spec.config['limits.cpu'];
-  const parsed = parseCpuLimit(limit);
-  const wanted = parsed === undefined ? 1 : parsed.kind === 'count' ? parsed.count : parsed.cpus.length;
+  const limit = parseCpuLimit(spec.config['limits.cpu']);
+  const wanted = cpuCount(limit) ?? 1;
+  const pins = await pinsOf(spec, host);
+  if (limit?.kind === 'topology') {
+    const { sockets, cores, threads } = await placesOf(monitor);
+    if (sockets !== limit.sockets || cores !== limit.cores || threads !== limit.threads) throw fixedTopology();
+  }
+  if (canPlugCpus(spec)) await plugCpus(monitor, wanted, host);
+  else if ((await pluggedCpus(monitor)).length !== wanted)
+    throw invalid(`Cannot change the number of CPUs of a running VM on ${spec.architecture}. Stop the VM first`);
+  await pinCpus(monitor, pins, cpusFor(spec, host));
+}
+
+const fixedTopology = (): Fault => invalid('Cannot change the CPU topology in limits.cpu while the VM runs. Stop the VM first');
+
+async function plugCpus(monitor: QmpClient, wanted: number, host: QemuHost): Promise<void> {
   // The first to be plugged in is the last here.
   const places = (await monitor.run<readonly CpuPlace[]>('query-hotpluggable-cpus')).toReversed();
   if (wanted > places.length)
@@ -50,7 +56,6 @@ export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: Qemu
     await monitor.run('device_add', { driver: type, id: `cpu-${Object.values(props).join('-')}`, ...props });
   const tooMany = Math.max(0, present.length - wanted);
   for (const place of removable.slice(0, tooMany)) await monitor.run('device_del', { id: place['qom-path'] });
-  await pinCpus(monitor, limit, cpusFor(spec, host));
 }
 
 /** On some buses the disk belongs to a part of the device, whose name only QEMU knows. */
@@ -66,8 +71,8 @@ export async function limitDisk(monitor: QmpClient, { device, limits }: DiskSpec
 export async function setFirstLimits({ monitor, process }: RunningMachine, spec: InstanceSpec, host: QemuHost): Promise<void> {
   for (const disk of spec.disks ?? []) if (isLimited(disk.limits)) await limitDisk(monitor, disk);
   if (spec.config['limits.disk.priority']) await setDiskPriority(process.pid, spec);
-  const { 'limits.cpu': cpus, 'limits.cpu.nodes': nodes = '' } = spec.config;
-  if (parseCpuLimit(cpus)?.kind === 'set' || nodes !== '') await pinCpus(monitor, cpus, cpusFor(spec, host));
+  const pins = await pinsOf(spec, host);
+  if (pins !== undefined || spec.config['limits.cpu.nodes']) await pinCpus(monitor, pins, cpusFor(spec, host));
 }
 
 /** For a guest whose memory was restored. @param keys The limits that have changed since it was saved. */
@@ -92,17 +97,18 @@ export async function changeLimits(
     undo.add(`restore ${keys.join(' and ')}`, () => set(before));
     await set(after);
   };
+  const [was, is] = [before, after].map(({ config }) => parseCpuLimit(config['limits.cpu'])?.kind === 'topology');
+  if (was !== is) throw fixedTopology();
+  if (before.config['limits.cpu.nodes'] !== after.config['limits.cpu.nodes']) requireNodes(after, host);
   await follow(['limits.disk.priority'], (spec) => setDiskPriority(process.pid, spec));
   await follow(['limits.memory'], (spec) => setMemory(monitor, spec, host));
   await follow(['limits.cpu', 'limits.cpu.nodes'], (spec) => setCpus(monitor, spec, host));
 }
 
 /** One of the host's for each of the guest's, where `limits.cpu` names them; else any of them. */
-async function pinCpus(monitor: QmpClient, limit: string | undefined, hostCpus: readonly number[]): Promise<void> {
-  const parsed = parseCpuLimit(limit);
-  const threads = await monitor.run<readonly { readonly 'thread-id': number }[]>('query-cpus-fast');
-  for (const [index, thread] of threads.entries()) {
-    const own = parsed?.kind === 'set' ? [parsed.cpus[index % parsed.cpus.length] ?? 0] : hostCpus;
+async function pinCpus(monitor: QmpClient, pins: readonly Pin[] | undefined, hostCpus: readonly number[]): Promise<void> {
+  for (const [index, thread] of (await pluggedCpus(monitor)).entries()) {
+    const own = pins === undefined ? hostCpus : [pins[index % pins.length]?.cpu ?? 0];
     await runOk(['taskset', '-c', '-p', formatCpuset(own), String(thread['thread-id'])]);
   }
 }

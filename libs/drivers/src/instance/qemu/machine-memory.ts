@@ -5,6 +5,7 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { InstanceSpec } from '../driver.js';
 import type { QemuObject } from './guest-agents.js';
+import { placeOfModule } from './guest-nodes.js';
 import type { QemuHost } from './qemu-host.js';
 import type { QmpClient } from './qmp-client.js';
 
@@ -52,7 +53,7 @@ export function slotsFor(spec: Pick<InstanceSpec, 'config'>, host: Pick<QemuHost
 }
 
 /** The operator arranges the memory. */
-const hasRawMemory = ({ config }: Pick<InstanceSpec, 'config'>): boolean =>
+export const hasRawMemory = ({ config }: Pick<InstanceSpec, 'config'>): boolean =>
   /\[(memory|numa)\b/.test(config['raw.qemu.conf'] ?? '') || /(^|\s)-(m|numa)\s/.test(config['raw.qemu'] ?? '');
 
 const roundUp = (bytes: number, step: number): number => Math.ceil(bytes / step) * step;
@@ -109,10 +110,11 @@ async function addModule(monitor: QmpClient, spec: Pick<InstanceSpec, 'config'>,
   // A daemon that died between the two steps has left the first.
   const objects = await monitor.run<readonly { readonly id?: string }[]>('query-memdev');
   if (objects.some((object) => object.id === id)) await remove();
+  const { node, binding } = await placeOfModule(monitor, slot);
   await Undo.run(async (undo) => {
-    await monitor.run('object-add', memoryObject(spec, id, size));
+    await monitor.run('object-add', { ...memoryObject(spec, id, size), ...binding });
     undo.add('release the memory', remove);
-    await monitor.run('device_add', moduleDevice(slot)).catch((cause: Error) => {
+    await monitor.run('device_add', { ...moduleDevice(slot), node }).catch((cause: Error) => {
       throw new Fault('invalid', `The virtual machine takes no more memory while it runs: stop it first. ${cause.message}`, {}, { cause });
     });
   });

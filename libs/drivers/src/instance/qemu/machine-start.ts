@@ -8,7 +8,7 @@ import type { InstanceSpec } from '../driver.js';
 import { requireLease } from '../lease/member-lease.js';
 import { writeRunRecord } from '../run-record.js';
 import { configText } from './config-sections.js';
-import { topologyOf } from './cpu-topology.js';
+import { addressableBy, topologyOf } from './cpu-topology.js';
 import { prepareFirmware } from './firmware.js';
 import { firmwareStrings } from './firmware-strings.js';
 import type { AgentDevices } from './guest-agents.js';
@@ -100,9 +100,9 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
     ...{ hardware: parts.hardware, configSocket: parts.configSocket, deviceModels: host.deviceModels },
     ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice },
-    topology: topologyOf(spec, host, layout?.topology),
+    topology: await topologyOf(spec, host, layout?.topology),
     memoryBytes: layout?.memoryBytes ?? memoryOf(spec, host),
-    memorySlots: layout === undefined ? slotsFor(spec, host) : layout.memorySlots,
+    memorySlots: layout === undefined ? slotsFor(spec, addressableBy(spec, host)) : layout.memorySlots,
     firmware: await prepareFirmware(spec),
     firmwareStrings: await firmwareStrings(spec.config, files.folder),
   };

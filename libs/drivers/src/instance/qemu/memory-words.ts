@@ -1,5 +1,6 @@
 import { isTrue } from '@incus/api/go-text.js';
 import type { CpuPlan } from './cpu-words.js';
+import { boundTo, nodeMemoryId, nodeOfSlot, UNEVEN_BYTES } from './guest-nodes.js';
 import { MEMORY_SLOTS, memoryObject, type MemorySlots, moduleDevice, moduleMemoryId } from './machine-memory.js';
 import { device, json, listed, type Words } from './qemu-options.js';
 
@@ -11,17 +12,13 @@ export interface MemoryPlan extends CpuPlan {
   readonly layout: object | undefined;
 }
 
-/**
- * What an emulated guest gets on top. While a guest moves, QEMU before 9.0 misses some of what it writes, unless its memory ends between
- * two multiples of 64 pages: after the move the guest's kernel had old pages among new ones, and crashed. With KVM nothing is missed.
- */
-const UNEVEN_BYTES = 8 * 1024;
-
-/** The properties of `-machine` that concern memory. */
-export const machineMemory = (_plan: MemoryPlan): Readonly<Record<string, string>> => ({ 'memory-backend': 'mem0' });
+/** The properties of `-machine` that concern memory. A guest with several NUMA nodes gets its memory by `-numa` instead. */
+export const machineMemory = ({ topology }: MemoryPlan): Readonly<Record<string, string>> =>
+  topology.nodes === undefined ? { 'memory-backend': nodeMemoryId(0) } : {};
 
 /** In bytes. */
-function memorySize({ spec, accelerator, layout, memoryBytes }: MemoryPlan): number {
+function memorySize({ spec, accelerator, layout, memoryBytes, topology }: MemoryPlan): number {
+  if (topology.nodes !== undefined) return topology.nodes.reduce((sum, { bytes }) => sum + bytes, 0);
   if (layout !== undefined) return memoryBytes;
   const isEven = accelerator === 'kvm' || isTrue(spec.config['limits.memory.hugepages']);
   return Math.ceil(memoryBytes / 2 ** 20) * 2 ** 20 + (isEven ? 0 : UNEVEN_BYTES);
@@ -30,14 +27,21 @@ function memorySize({ spec, accelerator, layout, memoryBytes }: MemoryPlan): num
 /** QEMU's options for the memory of a VM. Pure. */
 export function memoryWords(plan: MemoryPlan): Words {
   const { spec, memorySlots } = plan;
+  const { nodes, hostNodes = [] } = plan.topology;
   const bytes = memorySize(plan);
   const room = memorySlots === undefined ? {} : { slots: MEMORY_SLOTS, maxmem: `${(bytes + memorySlots.roomBytes) / 1024}K` };
+  const memory = (id: string, size: number, node: number): Words =>
+    json('-object', { ...memoryObject(spec, id, size), ...boundTo(hostNodes[node]) });
   return [
     ...listed('-m', '', { size: `${bytes / 1024}K`, ...room }),
-    ...json('-object', memoryObject(spec, 'mem0', bytes)),
-    ...(memorySlots?.modules ?? []).flatMap(({ slot, addr, size }) => [
-      ...json('-object', memoryObject(spec, moduleMemoryId(slot), size)),
-      ...device({ ...moduleDevice(slot), addr }),
+    ...(nodes ?? [{ bytes }]).flatMap((one, node) => memory(nodeMemoryId(node), one.bytes, node)),
+    ...(nodes ?? []).flatMap(({ cpus }, node) => [
+      '-numa',
+      ['node', `nodeid=${node}`, `memdev=${nodeMemoryId(node)}`, ...cpus.map((cpu) => `cpus=${cpu}`)].join(','),
     ]),
+    ...(memorySlots?.modules ?? []).flatMap(({ slot, addr, size }) => {
+      const node = nodeOfSlot(slot, nodes?.length ?? 1);
+      return [...memory(moduleMemoryId(slot), size, node), ...device({ ...moduleDevice(slot), addr, node })];
+    }),
   ];
 }

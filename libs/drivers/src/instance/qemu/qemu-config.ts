@@ -129,6 +129,6 @@ function withOperatorsMemory(words: Words): Words {
   return options.flatMap((option) => (option[0] === '-machine' ? withEntries(option, new Map([['memory-backend', '']])) : option));
 }
 
-/** Memory modules cannot have the uneven size of `memory-words.ts`: a guest with one has to pause while its memory is sent. */
+/** Memory modules cannot have the uneven size of `guest-nodes.ts`: a guest with one has to pause while its memory is sent. */
 export const missesWritesToModules = ({ accelerator, version }: Pick<QemuPlan, 'accelerator' | 'version'>): boolean =>
   accelerator === 'tcg' && !isAtLeast(version, 9, 0);

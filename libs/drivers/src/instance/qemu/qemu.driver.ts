@@ -12,6 +12,7 @@ import { descriptorOf } from '../../host/peer-credentials.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import { AGENT_TEMPLATES } from '../../image/templates.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
+import type { HostCpu, RunningCpu } from '../cpu-features.js';
 import { diskChanges, mountChanges } from '../device-changes.js';
 import type {
   ConsoleSession,
@@ -40,9 +41,10 @@ import { boundDevice, pciSpecs } from '../host-device.js';
 import type { NbdAccess } from '../nbd.js';
 import { Proxies } from '../proxies/proxies.js';
 import { AgentLinks } from './agent-links.js';
+import { hostCpuOf, requireSameCpu } from './cpu-flags.js';
+import { cpusAtBoot, runningCpuOf } from './cpu-topology.js';
 import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
-import { topologyOf } from './cpu-topology.js';
 import { hardwareFor, hardwareToResume } from './guest-hardware.js';
 import { queuesFor, savedQueues } from './qemu-nics.js';
 import { checkImageRequirements } from './image-requirements.js';
@@ -174,6 +176,14 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     await goOn();
   }
 
+  async hostCpu(): Promise<HostCpu | undefined> {
+    return hostCpuOf((this.host ??= await lookAtQemu()));
+  }
+
+  async runningCpu(spec: InstanceSpec): Promise<RunningCpu> {
+    return runningCpuOf((await this.machines.require(spec)).monitor, await this.usableHost(spec));
+  }
+
   readonly liveObstacle = liveObstacle;
 
   async sendLive(spec: InstanceSpec, connect: LiveConnect, { disks, onProgress, ...order }: LiveOrder): Promise<void> {
@@ -275,6 +285,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       // The agent applies templates at every boot, and reboots after those of cloud-init.
       machine.needsNewProcess = saved !== undefined || (await isPresent(join(spec.volumePath, AGENT_TEMPLATES)));
       await stages.run('early', machine.monitor, argv);
+      await requireSameCpu(machine.monitor, saved?.layout.topology.flags);
       await setFirstLimits(machine, spec, host);
       await this.proxies.follow(spec.key, process, spec.proxies);
       const devices = saved !== undefined && 'disks' in saved ? saved.disks : [];
@@ -311,8 +322,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const helpers = this.helpersOf(spec);
     const { host, layout } = parts;
     const hardware = layout === undefined ? hardwareFor(spec, host) : hardwareToResume(layout.hardware, host);
-    const queuesOf = (nic: NicSpec): number =>
-      layout === undefined ? queuesFor(nic, topologyOf(spec, host, undefined).cpus) : savedQueues(nic, layout);
+    const queuesOf = (nic: NicSpec): number => (layout === undefined ? queuesFor(nic, cpusAtBoot(spec)) : savedQueues(nic, layout));
     const making = this.nicsOf(spec).make(spec.nics, {
       isInKernel: host.hasVhostNet,
       firstDescriptor: FIRST_DESCRIPTOR,

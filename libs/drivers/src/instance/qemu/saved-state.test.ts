@@ -9,7 +9,7 @@ test('a state without machine type and memory slots, as earlier versions saved i
 });
 
 test('a state adds no options to QEMU, and a damaged one is refused', () => {
-  expect(layoutIn(header({ topology: { ...LAYOUT.topology, sockets: 2 } }))).toEqual(LAYOUT);
+  expect(layoutIn(header({ topology: { ...LAYOUT.topology, dies: 2 } }))).toEqual(LAYOUT);
   for (const text of [header({ machineType: 'kernel=/etc/hosts' }), header({ ports: 1e9 }), 'null', 'QEVM'])
     expect(() => layoutIn(text)).toThrow('start it without the state');
 });
