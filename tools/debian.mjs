@@ -44,6 +44,7 @@ export const TEST_PACKAGES = [
   'iputils-ping',
   'python3',
   'expect',
+  'openssh-client',
   'prometheus',
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],

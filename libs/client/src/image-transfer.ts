@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { ImagesPost } from '@incus/api/image.js';
 import type { Operation } from '@incus/api/operation.js';
+import type { EventStream } from './event-stream.js';
 import type { IncusClient } from './incus-client.js';
 import { path } from './incus-client.js';
 import { multipartBody, MultipartReader } from './multipart.js';
@@ -33,7 +34,11 @@ export async function uploadImage(
   image: Partial<Pick<ImagesPost, 'public' | 'filename' | 'properties' | 'profiles' | 'aliases'>>,
   files: ImageFiles,
   onBytes?: OnBytes,
-  options: { readonly permit?: UploadPermit | undefined; readonly signal?: AbortSignal | undefined } = {},
+  options: {
+    readonly permit?: UploadPermit | undefined;
+    readonly signal?: AbortSignal | undefined;
+    readonly events?: EventStream | undefined;
+  } = {},
 ): Promise<RunningOperation> {
   // Opened here, so that a missing file is known before anything is sent.
   for (const file of [files.metadata, ...(files.rootfs === undefined ? [] : [files.rootfs])]) await (await open(file)).close();
@@ -63,7 +68,7 @@ export async function uploadImage(
     headers['X-Incus-secret'] = options.permit.secret;
   }
   const { envelope } = await client.post<Operation>('/1.0/images', stream, { headers, signal: options.signal });
-  return new RunningOperation(client, envelope.metadata);
+  return new RunningOperation(client, envelope.metadata, options.events);
 }
 
 async function* counted(source: Readable, onBytes: OnBytes): AsyncGenerator<Buffer> {

@@ -38,6 +38,12 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
     setup: 'minimal_server; allow_vms; form_cluster two; incus create web --empty --vm -d root,size=16MiB',
     steps: [{ at: 'incus cluster group get', after: 'has sse2 <$OUTPUT' }],
   },
+  'docs/import-vms.md': {
+    setup: `minimal_server; allow_vms; mkdir exported; incus image export images:debian/12 exported --vm
+      mv $(grep -l ^QFI exported/*) debian-13-genericcloud-amd64.qcow2
+      qemu-img create -q -f vmdk data.vmdk 8M; mkdir -p ~/.ssh; echo ssh-ed25519 AAAA >~/.ssh/id_ed25519.pub`,
+    steps: [{ at: 'incus stop web', before: booted('web') }],
+  },
   'docs/nbd.md': {
     setup: WITH_V1,
     steps: [

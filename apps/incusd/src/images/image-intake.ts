@@ -7,6 +7,7 @@ import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images-
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { detectPacking } from '@incus/drivers/image/compression.js';
+import { checkImageDisks } from '@incus/drivers/image/image-disks.js';
 import type { Operation } from '../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
@@ -21,6 +22,8 @@ export interface IncomingImage extends Omit<NewImage, 'project' | 'member' | 'up
   readonly aliases: readonly ImageAlias[];
   /** What to say when the project has this image already. */
   readonly duplicateText: string;
+  /** This server made its files of an instance. */
+  readonly isPublished?: boolean;
 }
 
 /** The last step of every way an image can come: files to their place, and the records, both or neither. */
@@ -40,6 +43,9 @@ export class ImageIntake {
     for (const alias of image.aliases) requireName(imageAliasNameError, alias.name);
     // Otherwise the first instance would be the one to find out.
     if (image.type === 'container' && image.files.rootfsPath !== undefined) await detectPacking(image.files.rootfsPath);
+    // An image for an instance is unpacked next, with the same checks.
+    if (image.type === 'virtual-machine' && image.cached !== true && image.isPublished !== true)
+      await this.files.inBuildFolder((folder) => checkImageDisks(image.files, folder));
     await this.files.exclusive(image.fingerprint, () => Undo.run((undo) => this.addExclusively(actor, image, undo)));
     // An instance does not wait for copies that it does not need.
     const copies = this.replication.spread(image.fingerprint);

@@ -2,11 +2,10 @@ import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { architectureId } from '@incus/api/architecture.js';
 import { isUnsetTimestamp } from '@incus/api/time.js';
+import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ImageContent, readImageMetadata } from '@incus/drivers/image/image-metadata.js';
 import { type ReceivedImage, receiveImage } from '@incus/drivers/image/image-upload.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
@@ -14,8 +13,8 @@ import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';
 import { ImageFileStore } from './image-files.js';
 import { ImageIntake } from './image-intake.js';
-import { timeOfSeconds } from './image-render.js';
 import { ImageTokens, type PushedImage } from './image-tokens.js';
+import { describeImage, describeImageOrDisk } from './received-image.js';
 import type { UploadHeaders } from './upload-headers.js';
 
 /** What came in, or why it is no image: clients learn that from the operation. */
@@ -80,29 +79,27 @@ export class ImageUploadService {
     const { headers, received, pushed } = upload;
     if ('refusal' in received) throw received.refusal;
     const { image } = received;
-    const { fingerprint, sizeBytes } = image;
-    if (headers.fingerprint !== '' && headers.fingerprint !== fingerprint) {
-      throw invalid(`fingerprints don't match, got ${fingerprint} expected ${headers.fingerprint}`);
+    if (headers.fingerprint !== '' && headers.fingerprint !== image.fingerprint) {
+      throw invalid(`fingerprints don't match, got ${image.fingerprint} expected ${headers.fingerprint}`);
     }
-    const { metadata, content } = await readImageMetadata(image.metadataPath, signal);
-    const type = typeOf(image, content);
-    if (type === 'unknown') throw invalid('Invalid instance type');
+    const filename = image.kind === 'unified' ? headers.filename : image.filename;
+    const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
+    const options = { filename, bytesMax, architecture: headers.properties['architecture'] ?? '' };
+    // The secret of a push is for one fingerprint, which a conversion would change.
+    const described = await (pushed === undefined
+      ? this.files.use(() => describeImageOrDisk(image, options, operation, signal))
+      : describeImage(image, signal));
     const ownAliases = headers.aliases.map((name) => ({ name, description: '' }));
     await this.intake.add(
       caller,
       {
-        fingerprint,
-        sizeBytes,
-        filename: image.kind === 'unified' ? headers.filename : image.filename,
+        ...described,
+        filename,
         public: pushed?.public ?? headers.public,
         autoUpdate: false,
-        architecture: architectureId(metadata.architecture),
-        type,
-        createdAt: timeOfSeconds(metadata.creation_date),
-        expiresAt: expiryOf(pushed, metadata.expiry_date),
-        properties: { ...(pushed?.properties ?? metadata.properties), ...headers.properties },
+        expiresAt: pushed === undefined ? described.expiresAt : expiryOf(pushed),
+        properties: { ...(pushed?.properties ?? described.properties), ...headers.properties },
         profiles: headers.profiles,
-        files: image,
         aliases: pushed?.aliases ?? ownAliases,
         duplicateText: 'Image with same fingerprint already exists',
       },
@@ -111,16 +108,7 @@ export class ImageUploadService {
   }
 }
 
-function expiryOf(pushed: PushedImage | undefined, seconds: number): string | undefined {
-  if (pushed !== undefined) return isUnsetTimestamp(pushed.expiresAt) ? undefined : pushed.expiresAt;
-  return seconds > 0 ? timeOfSeconds(seconds) : undefined;
-}
-
-/** A split image says by the name of its second part what it is, a unified one by what is in it. */
-function typeOf(image: ReceivedImage, content: ImageContent): ImageContent {
-  if (image.rootfsPart === undefined) return content;
-  return image.rootfsPart === 'rootfs' ? 'container' : 'virtual-machine';
-}
+const expiryOf = ({ expiresAt }: PushedImage): string | undefined => (isUnsetTimestamp(expiresAt) ? undefined : expiresAt);
 
 /**
  * A body that arrived in full but is no image is the operation's failure; one that did not arrive is the request's. What

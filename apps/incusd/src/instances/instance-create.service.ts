@@ -1,7 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
 import { architectureId, architectureName, architectureOfNode } from '@incus/api/architecture.js';
+import type { DevicesMap } from '@incus/api/config-map.js';
 import type { InstancesPost } from '@incus/api/instance.js';
 import { keysOfType } from '@incus/api/instance-config.js';
 import { withInstanceType } from '@incus/api/instance-type.js';
@@ -10,6 +12,7 @@ import { expand, findInstance, insertInstance, type NewInstance } from '@incus/d
 import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/driver.js';
 import { type Caller, link } from '../access/caller.js';
 import { demandReferences } from '../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -23,6 +26,8 @@ import { StoreOf } from '../store.port.js';
 import { ConfigChecks } from './config-checks.js';
 import { InstancePlaces } from './instance-places.js';
 import { IdMaps } from './id-maps.js';
+import { withImageDefaults } from './image-defaults.js';
+import { ImageDisks } from './image-disks.service.js';
 import { eventOf } from './instance-events.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { idmapJson, instanceKey, missingVolatile, rootDisk } from './instance-spec.js';
@@ -60,6 +65,7 @@ export class InstanceCreateService {
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @Inject(PendingNames) private readonly names: PendingNames,
+    @Inject(ImageDisks) private readonly imageDisks: ImageDisks,
     @ImageSource private readonly images: ImageSource,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @NicAttachments private readonly networks: NicAttachments,
@@ -79,11 +85,11 @@ export class InstanceCreateService {
       resources: { instances: [link(project.name, 'instances', name)] },
       run: async (operation, signal) => {
         try {
-          if (!isRemote(post.source)) return await this.carryOut(caller, plan, operation, signal);
+          // What was promised stays in later plans: the name, and the profiles.
+          const promised = { ...post, name, profiles: [...profiles] };
+          if (!isRemote(post.source)) return await this.carryOut(caller, promised, plan, operation, signal);
           const obtained = await this.images.obtain(caller, post.source, post.type, operation, signal);
-          // Now that it is known what the image is. What was promised before stays: the name, and the profiles.
-          const complete = await this.plan(caller, { ...post, name, profiles: [...profiles] }, obtained);
-          await this.carryOut(caller, complete, operation, signal);
+          await this.carryOut(caller, promised, await this.plan(caller, promised, obtained), operation, signal);
         } finally {
           giveUpName();
         }
@@ -100,7 +106,8 @@ export class InstanceCreateService {
     throw invalid(`Unknown source type ${type}`);
   }
 
-  private async plan(caller: Caller, post: InstancesPost, image: SourceImage | undefined): Promise<Plan> {
+  /** @param disks For volumes that were just made of the image. */
+  private async plan(caller: Caller, post: InstancesPost, image: SourceImage | undefined, disks: DevicesMap = {}): Promise<Plan> {
     const type = post.type === '' ? (image?.type ?? 'container') : post.type;
     if (image !== undefined && image.type !== type)
       throw invalid('Requested image\'s type "' + image.type + '" doesn\'t match instance type "' + type + '"');
@@ -118,10 +125,11 @@ export class InstanceCreateService {
       const profileNames = post.profiles ?? image?.profiles ?? ['default'];
       demandReferences(view, caller, project.name, { devices: post.devices, profiles: profileNames });
       const profiles = requestedProfiles(view, profileProject, profileNames);
-      const expanded = expand(post, profiles);
-      admit(view, this.checks, { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(post, expanded) });
+      const own = withImageDefaults({ ...post, devices: { ...post.devices, ...disks } }, profiles, image);
+      const expanded = expand(own, profiles);
+      admit(view, this.checks, { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(own, expanded) });
       const devices = expanded.devices;
-      const instance = this.newInstance(post, { project, profileProject, name, type, architecture, profileNames, image, expanded });
+      const instance = this.newInstance(own, { project, profileProject, name, type, architecture, profileNames, image, expanded });
       const [, root] = rootDisk(devices);
       const { pool = '', size, 'size.state': stateSize } = root;
       this.volumes.checkPool(pool);
@@ -184,9 +192,26 @@ export class InstanceCreateService {
     };
   }
 
-  private async carryOut(caller: Caller, plan: Plan, operation: Operation, signal: AbortSignal): Promise<void> {
-    const { instance, volume, image } = plan;
+  private async carryOut(caller: Caller, post: InstancesPost, first: Plan, operation: Operation, signal: AbortSignal): Promise<void> {
+    const { instance, image } = first;
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
+    const plan = await Undo.run(async (undo) => {
+      const vm = { name: instance.name, pool: first.volume.pool, devices: first.nics.expandedDevices };
+      const hasDisks = files !== undefined && instance.type === 'virtual-machine';
+      const disks = hasDisks ? await this.imageDisks.create(caller, files, vm, { undo, operation, signal }) : {};
+      const complete = Object.keys(disks).length === 0 ? first : await this.plan(caller, post, image, disks);
+      await this.make(caller, complete, files, operation, signal);
+      return complete;
+    });
+    if (image !== undefined) await this.images.used(instance.project.name, image.fingerprint);
+    if (!plan.start) return followPorts(this.networks, undefined, plan.nics);
+    const record = await this.store.read((view) => findInstance(view, instance.project.name, instance.name));
+    if (record !== undefined)
+      await this.power.apply(caller, record, { action: 'start', timeout: -1, force: false, stateful: false }, signal);
+  }
+
+  private async make(caller: Caller, plan: Plan, files: ImageFiles | undefined, operation: Operation, signal: AbortSignal): Promise<void> {
+    const { instance, volume } = plan;
     await this.places.creation(volume, async (undo) => {
       const config = this.volumes.initialConfig(volume, plan.volumeConfig);
       await this.volumes.create({ ...volume, config }, files, plan.ownerUid, unpackProgressOn(operation), signal);
@@ -200,11 +225,6 @@ export class InstanceCreateService {
         tx.emit(eventOf(caller, 'instance-created', { project: instance.project.name, name: instance.name }, context));
       });
     });
-    if (image !== undefined) await this.images.used(instance.project.name, image.fingerprint);
-    if (!plan.start) return followPorts(this.networks, undefined, plan.nics);
-    const record = await this.store.read((view) => findInstance(view, instance.project.name, instance.name));
-    if (record !== undefined)
-      await this.power.apply(caller, record, { action: 'start', timeout: -1, force: false, stateful: false }, signal);
   }
 }
 

@@ -19,6 +19,7 @@ import { StoreOf } from '../store.port.js';
 import { ClusterCpus } from './cluster-cpus.service.js';
 import { GROUP_KEY, PlacementFacts } from './placement-facts.js';
 import { PlacementScriptlet } from './placement-scriptlet.js';
+import { withImageDefaults } from './image-defaults.js';
 import { requestedProfiles } from './requested-profiles.js';
 import { checkTarget } from '../member/member-targets.js';
 
@@ -90,7 +91,7 @@ export class InstancePlacement {
       checkTarget(view, caller, target);
       const profileProject = effectiveProject(view, caller.project, 'profiles');
       const profiles = requestedProfiles(view, profileProject, post.profiles ?? image?.profiles ?? ['default']);
-      const expanded = expand(post, profiles);
+      const expanded = expand(withImageDefaults(post, profiles, image), profiles);
       const needs = {
         devices: expanded.devices,
         architectures: (architectures ?? defaultArchitecture(view, caller.project))?.map((name) => architectureId(architectureName(name))),

@@ -27,6 +27,7 @@ import { GuestEvents } from './guest-events.js';
 import { DeviceMonitor } from './device-monitor.js';
 import { DiskSpecs } from './disk-specs.js';
 import { HostSources } from './host-sources.js';
+import { ImageDisks } from './image-disks.service.js';
 import { IdMaps } from './id-maps.js';
 import { InstanceChangeService } from './instance-change.service.js';
 import { InstanceCopyService } from './instance-copy.service.js';
@@ -115,6 +116,7 @@ import { NvramService } from './nvram/nvram.service.js';
     RecoverService,
     ClusterCpus,
     ConfigChecks,
+    ImageDisks,
     ConsoleService,
     ScreenService,
     BitmapsService,

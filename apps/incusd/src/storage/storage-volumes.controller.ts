@@ -161,8 +161,9 @@ export class StorageVolumesController {
     if (request.headers['content-type'] === 'application/octet-stream') {
       const body = (request.body as Readable | undefined) ?? Readable.from([]);
       const name = headerValue(request, 'x-incus-name');
-      const isIso = request.headers['x-incus-type'] === 'iso';
-      return accepted(await (isIso ? this.imports.iso(caller, pool, body, name) : this.imports.backup(caller, pool, body, name)));
+      const kind = request.headers['x-incus-type'];
+      if (kind === 'iso') return accepted(await this.imports.iso(caller, pool, body, name));
+      return accepted(await this.imports.backupOrDisk(caller, pool, body, name, kind === 'disk'));
     }
     const decoded = decode(StorageVolumesPostSchema, await readJson(request));
     const post = type === undefined ? decoded : { ...decoded, type };

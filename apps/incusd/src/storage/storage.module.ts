@@ -134,6 +134,7 @@ const ports = [
     VolumeBackupKind,
     VolumeSnapshotKind,
     VolumeFiles,
+    VolumeImportService,
     VolumeRecovery,
     VolumeTurns,
     PoolMounts,

@@ -55,7 +55,7 @@ export async function unpackImage(image: ImageArchives, directory: string, optio
   if (packedDisk !== undefined) {
     const diskBytes = image.rootfsPath === undefined ? 0 : total - before;
     const onProgress = (share: number): void => options.onProgress?.(before + Math.floor(share * diskBytes), total);
-    await unpackDisk(packedDisk, directory, options.disk ?? fileDisk(directory), { ...options, onProgress });
+    await unpackDisk(packedDisk, options.disk ?? fileDisk(directory), { ...options, onProgress });
     await rm(join(directory, PACKED_DISK), { force: true });
     return;
   }
@@ -173,10 +173,6 @@ function lastWords(program: RunningProcess): () => string {
   return () => said.trim().slice(0, SAID_BYTES_MAX);
 }
 
-async function* bodyOf(reader: TarReader): AsyncGenerator<Buffer> {
-  for (let chunk = await reader.readBody(); chunk.length > 0; chunk = await reader.readBody()) yield chunk;
-}
-
 /** Judges and rewrites the whole archive. The data of files goes through untouched. */
 async function refilter(
   reader: TarReader,
@@ -189,7 +185,7 @@ async function refilter(
   for (let entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
     const admitted = admit(entry);
     if (takePlain !== undefined && admitted.length > 0 && entry.kind === 'file' && entry.sparse === undefined) {
-      await takePlain(bodyOf(reader));
+      await takePlain(reader.body());
       continue;
     }
     for (const one of admitted) await writer.write(encodeEntry(one));

@@ -302,7 +302,7 @@ async function hashInto(source: AsyncIterable<Buffer>, target: string): Promise<
 }
 
 /** Of files one after the other, as if they were one. */
-async function hashOf(...files: readonly string[]): Promise<PackedImage> {
+export async function hashOf(...files: readonly string[]): Promise<PackedImage> {
   const hash = createHash('sha256');
   let sizeBytes = 0;
   for (const file of files) {

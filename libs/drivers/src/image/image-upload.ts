@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream';
 import { Busboy, type BusboyFileStream, type BusboyInstance } from '@fastify/busboy';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { CompletenessCheck } from './completeness.js';
+import { isZeros, SPARSE_BLOCK_BYTES } from './sparse-file.js';
 
 /** What came in, as facts. The caller moves the files to their place and then removes `folder`. */
 export interface ReceivedImage {
@@ -128,14 +129,18 @@ class Receiver {
     let writing: Promise<void> = Promise.resolve();
     const sync = new EarlySync(file);
     const completeness = new CompletenessCheck();
+    let size = 0;
     try {
       for await (const batch of batched(this.measured(chunks, completeness))) {
         await writing;
-        writing = writeWhole(file, batch).then(() => sync.wrote());
+        // A raw disk is mostly zeros.
+        if (!batch.every(isZeros)) writing = writeWhole(file, batch, size).then(() => sync.wrote());
+        size += bytesOf(batch);
         // Its failure is seen where it is awaited next; until then it must not count as unhandled.
         writing.catch(() => undefined);
       }
       await writing;
+      await file.truncate(size);
       await completeness.finish(path);
       await sync.finish();
     } finally {
@@ -167,18 +172,23 @@ class Receiver {
 }
 
 /** Written at once. Sockets deliver 64 KiB at a time; a trip to the thread pool for each costs more than the writing. */
-const BATCH_BYTES = 1024 * 1024;
+const BATCH_BYTES = SPARSE_BLOCK_BYTES;
+
+const bytesOf = (batch: readonly Buffer[]): number => batch.reduce((sum, chunk) => sum + chunk.length, 0);
 
 async function* batched(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
   let batch: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of chunks) {
-    batch.push(chunk);
-    bytes += chunk.length;
-    if (bytes < BATCH_BYTES) continue;
-    yield batch;
-    batch = [];
-    bytes = 0;
+    let rest = chunk;
+    while (bytes + rest.length >= BATCH_BYTES) {
+      yield [...batch, rest.subarray(0, BATCH_BYTES - bytes)];
+      rest = rest.subarray(BATCH_BYTES - bytes);
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(rest);
+    bytes += rest.length;
   }
   if (batch.length > 0) yield batch;
 }
@@ -214,12 +224,12 @@ class EarlySync {
 }
 
 /** A file system may take less than it was given. */
-async function writeWhole(file: FileHandle, batch: readonly Buffer[]): Promise<void> {
-  const bytes = batch.reduce((sum, chunk) => sum + chunk.length, 0);
-  const { bytesWritten } = await file.writev(batch);
+async function writeWhole(file: FileHandle, batch: readonly Buffer[], position: number): Promise<void> {
+  const bytes = bytesOf(batch);
+  const { bytesWritten } = await file.writev(batch, position);
   if (bytesWritten === bytes) return;
-  let rest = Buffer.concat(batch).subarray(bytesWritten);
-  while (rest.length > 0) rest = rest.subarray((await file.write(rest)).bytesWritten);
+  const whole = Buffer.concat(batch);
+  for (let done = bytesWritten; done < bytes; ) done += (await file.write(whole, done, bytes - done, position + done)).bytesWritten;
 }
 
 /** The iterator that leaves the stream as it is when the reader stops early. */

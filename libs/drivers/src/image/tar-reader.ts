@@ -96,6 +96,11 @@ export class TarReader {
     return chunk;
   }
 
+  /** The rest of the entry's stored bytes. */
+  async *body(): AsyncGenerator<Buffer> {
+    for (let chunk = await this.readBody(); chunk.length > 0; chunk = await this.readBody()) yield chunk;
+  }
+
   /** All of the entry's stored bytes. @throws Fault `invalid` when they are more than `bytesMax` */
   async readWhole(bytesMax: number, what: string): Promise<Buffer> {
     if (this.bodyLeft > bytesMax) throw invalid(`${what} is too large`);

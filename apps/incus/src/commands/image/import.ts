@@ -7,12 +7,14 @@ import type { ImagesPostSource } from '@incus/api/image.js';
 import type { Operation } from '@incus/api/operation.js';
 import { uploadImage } from '@incus/client/image-transfer.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
+import type { EventStream } from '@incus/client/event-stream.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, listFlag } from '../../cli/flags.js';
-import { waitFor } from '../../cli/wait.js';
+import { eventsFor, waitFor } from '../../cli/wait.js';
 import { splitOnce } from '../../input/key-values.js';
 import { Progress } from '../../output/progress.js';
+import { printErrorLine } from '../../output/stdio.js';
 import { startFailure } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
 import { isStandardInput } from '../transfer/backup-file.js';
@@ -24,7 +26,10 @@ export const importImage = command({
   short: 'Import images into the image store',
   long: `Import image into the image store
 
-Only root on Linux can import a directory. The tarball "-" is standard input.`,
+Only root on Linux can import a directory. The tarball "-" is standard input.
+
+A disk (qcow2, raw, vmdk, vdi, vhd, vhdx; plain or compressed) or an OVA needs no metadata and becomes a VM image.
+The property architecture=NAME is for a disk of a different architecture than the server's.`,
   arity: [1, -1],
   flags: {
     public: boolFlag('Make image public'),
@@ -36,19 +41,24 @@ Only root on Linux can import a directory. The tarball "-" is standard input.`,
     const client = await cli.server(given.remote);
     if (given.image.startsWith('http://')) throw new Error('Only https:// is supported for remote image import');
     const properties = parseProperties(given.properties);
-    const request = { public: flags.public, properties };
     const progress = new Progress(cli.quiet, (state) => `Transferring image: ${state}`);
+    const request = { public: flags.public, properties };
+    const events = await eventsFor(client, progress);
     let done: Operation;
     try {
       done = given.image.startsWith('https://')
-        ? await fromUrl(client, given.image, request, progress)
-        : await fromFiles(client, given, request, progress);
+        ? await fromUrl(client, given.image, request, { progress, events })
+        : await fromFiles(client, given, request, { progress, events });
     } catch (error) {
       progress.done();
       throw error;
+    } finally {
+      events?.close();
     }
     const fingerprint = String(done.metadata?.['fingerprint']);
     progress.done(`Image imported with fingerprint: ${fingerprint}`);
+    const notes = done.metadata?.['notes'];
+    if (!cli.quiet && Array.isArray(notes)) for (const note of notes) printErrorLine(`Note: ${String(note)}`);
     const aliases = flags.alias ?? [];
     if (flags.reuse) await deleteReplacedImages(client, aliases);
     await moveAliases(client, aliases, fingerprint);
@@ -91,8 +101,13 @@ interface Request {
   readonly properties: Record<string, string>;
 }
 
+interface Display {
+  readonly progress: Progress;
+  readonly events: EventStream | undefined;
+}
+
 /** The server fetches it by itself. */
-async function fromUrl(client: IncusClient, url: string, request: Request, progress: Progress): Promise<Operation> {
+async function fromUrl(client: IncusClient, url: string, request: Request, { progress, events }: Display): Promise<Operation> {
   const source: ImagesPostSource = {
     alias: '',
     certificate: '',
@@ -107,10 +122,10 @@ async function fromUrl(client: IncusClient, url: string, request: Request, progr
     secret: '',
     project: '',
   };
-  return waitFor(await client.operation('POST', '/1.0/images', { ...request, source }), progress);
+  return waitFor(await client.operation('POST', '/1.0/images', { ...request, source }, { events }), progress);
 }
 
-async function fromFiles(client: IncusClient, given: Arguments, request: Request, progress: Progress): Promise<Operation> {
+async function fromFiles(client: IncusClient, given: Arguments, request: Request, { progress, events }: Display): Promise<Operation> {
   const isDirectory = statSync(given.image, { throwIfNoEntry: false })?.isDirectory() ?? false;
   const packed = isStandardInput(given.image) ? await saveStandardInput() : isDirectory ? packDirectory(given.image) : undefined;
   const metadata = packed?.file ?? given.image;
@@ -120,8 +135,8 @@ async function fromFiles(client: IncusClient, given: Arguments, request: Request
     }
     const isVirtualMachine = given.rootfs !== undefined && isQcow2(given.rootfs);
     const files = { metadata, rootfs: given.rootfs, isVirtualMachine };
-    const onBytes = given.rootfs === undefined ? undefined : transferProgress(progress);
-    return await waitFor(await uploadImage(client, { ...request, filename: basename(metadata) }, files, onBytes), progress);
+    const image = { ...request, filename: basename(metadata) };
+    return await waitFor(await uploadImage(client, image, files, transferProgress(progress), { events }), progress);
   } finally {
     if (packed !== undefined) rmSync(packed.dir, { recursive: true, force: true });
   }

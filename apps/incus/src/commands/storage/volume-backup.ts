@@ -43,6 +43,12 @@ export const exportVolume = command({
   },
 });
 
+/** The server recognises disks by their content, but a raw one need not have any signature. */
+function typeOfName(file: string): string {
+  if (/\.iso$/i.test(file)) return 'iso';
+  return /\.(raw|img)(\.(gz|xz|bz2|zst|lz4|lzma))?$/i.test(file) ? 'disk' : 'backup';
+}
+
 export const importVolume = command({
   name: 'import',
   usage: '[<remote>:]<pool> <backup file> [<volume name>]',
@@ -51,21 +57,25 @@ export const importVolume = command({
     Create a new custom volume using backup0.tar.gz as the source
 
 incus storage volume import default some-installer.iso installer --type=iso
-    Create a new custom volume storing some-installer.iso for use as a CD-ROM image`,
+    Create a new custom volume storing some-installer.iso for use as a CD-ROM image
+
+incus storage volume import default data.vmdk data
+    Create a new block volume from a disk (qcow2, raw, vmdk, vdi, vhd or vhdx)`,
   arity: [2, 3],
-  flags: { target, type: textFlag('Import type, backup or iso (default "backup")') },
+  flags: { target, type: textFlag('Import type: backup, iso or disk (default: by name and content)') },
   async run({ cli, args, flags }) {
     const { client: server, name: pool } = await cli.resource(args[0]!);
     const client = flags.target === '' ? server : server.useTarget(flags.target);
     const file = args[1]!;
     requireReadable(file);
     const name = args[2] ?? '';
-    if (flags.type !== '' && !['backup', 'iso'].includes(flags.type)) throw new Error('Import type needs to be "backup" or "iso"');
-    const type = flags.type || (file.endsWith('.iso') ? 'iso' : 'backup');
+    if (flags.type !== '' && !['backup', 'iso', 'disk'].includes(flags.type))
+      throw new Error('Import type needs to be "backup" or "iso", or "disk"');
+    const type = flags.type || typeOfName(file);
     if (type === 'iso' && name === '') throw new Error('Importing ISO images requires a volume name to be set');
     await client.requireExtension(type === 'iso' ? 'custom_volume_iso' : 'custom_volume_backup');
     const url = path`/1.0/storage-pools/${pool}/volumes/custom`;
-    const headers = { 'X-Incus-name': name, 'X-Incus-type': type === 'iso' ? type : '' };
+    const headers = { 'X-Incus-name': name, 'X-Incus-type': type === 'backup' ? '' : type };
     await importBackup({ client, url, file, headers, quiet: cli.quiet, importing: 'Importing custom volume' });
   },
 });

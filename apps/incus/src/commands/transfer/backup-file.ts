@@ -5,7 +5,7 @@ import type { Operation } from '@incus/api/operation.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { RunningOperation } from '@incus/client/running-operation.js';
-import { runOperation, waitFor } from '../../cli/wait.js';
+import { eventsFor, runOperation, waitFor } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { printRaw, printWarning } from '../../output/stdio.js';
 import { systemErrorText } from '../../output/system-error.js';
@@ -68,10 +68,12 @@ export async function importBackup({ client, url, file, quiet, importing, ...wan
   }
   const all = { ...wanted.headers, 'content-length': String(size ?? '') };
   const headers = Object.fromEntries(Object.entries(all).filter(([, value]) => value !== ''));
+  const events = await eventsFor(client, progress);
   try {
     const { envelope } = await client.post<Operation>(url, Readable.from(chunks(), { objectMode: false }), { headers });
-    await waitFor(new RunningOperation(client, envelope.metadata), progress);
+    await waitFor(new RunningOperation(client, envelope.metadata, events), progress);
   } finally {
+    events?.close();
     progress.done();
   }
 }

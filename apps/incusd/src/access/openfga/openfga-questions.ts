@@ -44,7 +44,13 @@ const VOLUME_FILES: readonly Question[] = ['can_access_files storage_volume', 'c
 /** The same for the sources and targets of copies and moves, which the body of a POST names. */
 const FOR_COPIES: Readonly<Record<string, readonly Question[]>> = {
   images: INSTANCE_FILES,
-  instances: [...INSTANCE_FILES, 'can_view image', 'can_create_instances project', 'can_override_cluster_target_restriction server'],
+  instances: [
+    ...INSTANCE_FILES,
+    'can_view image',
+    'can_create_instances project',
+    'can_create_storage_volumes project',
+    'can_override_cluster_target_restriction server',
+  ],
   'storage-pools': [...VOLUME_FILES, 'can_view project', 'can_create_storage_volumes project'],
 };
 

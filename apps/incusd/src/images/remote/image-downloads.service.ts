@@ -1,3 +1,4 @@
+import { unescape } from 'node:querystring';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/architecture.js';
@@ -17,7 +18,6 @@ import {
 import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { readImageMetadata } from '@incus/drivers/image/image-metadata.js';
 import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';
@@ -27,7 +27,7 @@ import { StoreOf } from '../../store.port.js';
 import { ImageFetcher } from '../image-fetcher.js';
 import { ImageFileStore } from '../image-files.js';
 import { ImageIntake, type IncomingImage } from '../image-intake.js';
-import { timeOfSeconds } from '../image-render.js';
+import { describeImageOrDisk } from '../received-image.js';
 import { type Actor, announce, callerOf } from '../image-events.js';
 import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { downloadProgress } from './download-progress.js';
@@ -38,6 +38,8 @@ export interface WantedImage {
   readonly place: RemotePlace;
   /** Alias or fingerprint, which may be shortened; of a direct image its hash. */
   readonly name: string;
+  /** For a foreign disk at a URL. Default: that of this server. */
+  readonly architecture?: string | undefined;
   /** container or virtual-machine; empty: any. */
   readonly type: string;
   readonly public: boolean;
@@ -89,6 +91,12 @@ export class ImageDownloads {
       const image = await this.withoutDownload(actor, wanted, offered);
       return image ?? this.download(actor, wanted, { server, info, fingerprint: offered }, operation, signal);
     });
+  }
+
+  /** The file at a URL, whose hash nobody has stated: `wanted.name` is empty. @throws Fault */
+  obtainUnverified(actor: Actor, wanted: WantedImage, operation: Operation, signal: AbortSignal): Promise<DownloadedImage> {
+    const server = this.servers.at(actor.project, wanted.place);
+    return this.download(actor, wanted, { server, info: undefined, fingerprint: '' }, operation, signal);
   }
 
   /** One that came from there earlier and is kept up to date will do for an instance: it need not be the very newest. */
@@ -146,34 +154,38 @@ export class ImageDownloads {
     operation: Operation | undefined,
     signal: AbortSignal,
   ): Promise<DownloadedImage> {
-    const { server, info, fingerprint } = from;
-    const origin = originOf(wanted, fingerprint);
+    const { server, info, fingerprint: expected } = from;
+    const origin = originOf(wanted, expected);
+    // A foreign disk gets a different one.
+    let fingerprint = expected;
     const bytesMax = await this.store.read((view) => imageBudgetOf(view, actor.project));
     if (bytesMax !== undefined && info !== undefined && info.size > bytesMax)
       throw new Fault('forbidden', `Remote image with size ${info.size} exceeds allowed bugdget of ${bytesMax}`);
     operation?.allowCancel(true);
     const stagingFolder = this.files.folder;
     const received = await this.files.use(() =>
-      server.receive(fingerprint, { stagingFolder, onProgress: downloadProgress(operation), signal, bytesMax }),
+      server.receive(expected, { stagingFolder, onProgress: downloadProgress(operation), signal, bytesMax }),
     );
     try {
       operation?.allowCancel(false);
       signal.throwIfAborted();
-      if (received.fingerprint !== fingerprint)
-        throw invalid(`Image fingerprint doesn't match. Got ${received.fingerprint} expected ${fingerprint}`);
-      const described = info === undefined ? await describedByItself(received, signal) : describedBy(info, received);
+      if (expected !== '' && received.fingerprint !== expected)
+        throw invalid(`Image fingerprint doesn't match. Got ${received.fingerprint} expected ${expected}`);
+      const options = { filename: fileNameOf(wanted.place.server), architecture: wanted.architecture ?? '', bytesMax };
+      const described =
+        info === undefined
+          ? { filename: '', ...(await this.files.use(() => describeImageOrDisk(received, options, operation, signal))) }
+          : { ...describedBy(info, received), fingerprint, sizeBytes: received.sizeBytes, files: received };
+      ({ fingerprint } = described);
       const lastUsedAt = wanted.forInstance ? new Date().toISOString() : undefined;
       const image: IncomingImage = {
         ...described,
-        fingerprint,
-        sizeBytes: received.sizeBytes,
         public: wanted.public,
         autoUpdate: origin !== undefined && wanted.autoUpdate,
         profiles: undefined,
         origin,
         cached: wanted.forInstance,
         lastUsedAt,
-        files: received,
         aliases: [],
         duplicateText: 'Image with same fingerprint already exists',
       };
@@ -236,15 +248,5 @@ function describedBy(info: RemoteImageInfo, received: ReceivedImage): Descriptio
   };
 }
 
-async function describedByItself(received: ReceivedImage, signal: AbortSignal): Promise<Description> {
-  const { metadata, content } = await readImageMetadata(received.metadataPath, signal);
-  if (content === 'unknown') throw invalid('Invalid instance type');
-  return {
-    filename: '',
-    architecture: architectureId(metadata.architecture),
-    type: content,
-    createdAt: metadata.creation_date > 0 ? timeOfSeconds(metadata.creation_date) : undefined,
-    expiresAt: metadata.expiry_date > 0 ? timeOfSeconds(metadata.expiry_date) : undefined,
-    properties: metadata.properties,
-  };
-}
+/** The last part of the path of a URL. */
+const fileNameOf = (url: string): string => unescape(url.split(/[?#]/, 1)[0]?.split('/').pop() ?? '');

@@ -7,7 +7,7 @@ import { RemoteServers } from './remote-servers.js';
 
 export interface ImageLocation {
   readonly place: RemotePlace;
-  /** The image's hash. */
+  /** The image's hash. Empty: unknown. */
   readonly name: string;
 }
 
@@ -16,7 +16,7 @@ export interface ImageLocation {
 export class ImageLocations {
   constructor(@Inject(RemoteServers) private readonly servers: RemoteServers) {}
 
-  /** @throws Fault `unavailable`; `invalid` when the answer does not say */
+  /** Without these headers the address is that of the file itself. @throws Fault `unavailable`; `invalid` when one is missing */
   async resolve(project: string, url: string, signal: AbortSignal): Promise<ImageLocation> {
     const headers = {
       'incus-server-architectures': supportedArchitectures(architectureOfNode(process.arch)).join(', '),
@@ -34,7 +34,8 @@ export class ImageLocations {
       if (typeof value !== 'string' || value === '') throw invalid(`Missing ${name} header`);
       return value;
     };
-    const name = text('Incus-Image-Hash');
-    return { name, place: { server: text('Incus-Image-URL'), protocol: 'direct', certificate: '', secret: '', project: '' } };
+    const isPlain = reply.headers['incus-image-hash'] === undefined && reply.headers['incus-image-url'] === undefined;
+    const [name, server] = isPlain ? ['', url] : [text('Incus-Image-Hash'), text('Incus-Image-URL')];
+    return { name, place: { server, protocol: 'direct', certificate: '', secret: '', project: '' } };
   }
 }

@@ -333,6 +333,32 @@ test('an image at a URL of its own is found by the headers of an address', async
   }
 });
 
+test('a disk on a plain web server becomes a VM image, and a second import finds that image', async () => {
+  const body = Buffer.alloc(64 * 1024);
+  body.write('\x55\xaa', 510, 'latin1');
+  const web: Server = createServer((request, response) => {
+    // As signed URLs do.
+    response.statusCode = request.method === 'HEAD' ? 403 : 200;
+    response.end(gzipSync(body));
+  });
+  await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
+  try {
+    const source = { type: 'url', url: `http://127.0.0.1:${(web.address() as AddressInfo).port}/my%20disk.gz?signature=x` };
+    const more = { properties: { architecture: 'arm64' } };
+    expect((await post({ ...source, fingerprint: 'f'.repeat(64) })).err).toMatch(/fingerprint doesn't match/);
+    const fingerprint = (await post(source, more)).metadata?.['fingerprint'] ?? '';
+    expect(await slice.image(fingerprint)).toMatchObject({
+      type: 'virtual-machine',
+      architecture: 'aarch64',
+      properties: { description: 'my disk.gz', imported_from: 'raw' },
+    });
+    expect(await post({ ...source, fingerprint: sha256(gzipSync(body)) }, more)).toMatchObject({ err: '', metadata: { fingerprint } });
+    expect(slice.files()).toEqual([fingerprint, `${fingerprint}.rootfs`]);
+  } finally {
+    await new Promise((resolve) => web.close(resolve));
+  }
+});
+
 test('servers elsewhere are reached through the proxy that is configured', async () => {
   const [fingerprint] = Object.values(tree.offer({ '20240101': { metadata, rootfs: rootfs('proxied') } }));
   const targets: string[] = [];

@@ -111,18 +111,20 @@ export class ImagePostService {
     await this.finish(caller, post, { image, isNew, profiles: post.profiles ?? ['default'] }, operation);
   }
 
-  /** An address that tells, in headers, where the image is and what its hash is. */
+  /** The address of an image or a disk, or one that tells in headers where the image is and what its hash is. */
   private async fetch(
     caller: Caller,
     post: ImagesPost,
-    { url }: ImagesPostSource,
+    { url, fingerprint }: ImagesPostSource,
     operation: Operation,
     signal: AbortSignal,
   ): Promise<void> {
     if (url === '') throw invalid('Missing URL');
     const place = await this.locations.resolve(caller.project, url, signal);
-    const wanted = { ...wishOf(post), ...place, type: '' };
-    const { image, isNew } = await this.downloads.obtain(caller, wanted, operation, signal);
+    const wanted = { ...wishOf(post), ...place, name: place.name || fingerprint, type: '', architecture: post.properties['architecture'] };
+    const { image, isNew } = await (wanted.name === ''
+      ? this.downloads.obtainUnverified(caller, wanted, operation, signal)
+      : this.downloads.obtain(caller, wanted, operation, signal));
     await this.finish(caller, post, { image, isNew, profiles: undefined }, operation);
   }
 

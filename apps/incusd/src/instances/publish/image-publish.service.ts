@@ -122,6 +122,7 @@ export class ImagePublishService {
         profiles: undefined,
         files: { metadataPath: target, rootfsPath },
         aliases: post.aliases ?? [],
+        isPublished: true,
         duplicateText: `The image already exists: ${fingerprint}`,
       },
       operation,

@@ -26,6 +26,8 @@ import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
 import { eventOf } from '../instance-events.js';
 import { IdMaps } from '../id-maps.js';
+import { withImageDefaults } from '../image-defaults.js';
+import { requireImageDisks } from '../image-disks.service.js';
 import { InstanceRuntime } from '../instance-runtime.js';
 import { idmapJson } from '../instance-spec.js';
 import { SpecBuilder } from '../spec-builder.js';
@@ -105,11 +107,13 @@ export class InstanceRebuildService {
   ): Promise<void> {
     const volume = this.specs.volumeOf(instance);
     const ownerUid = this.idMaps.rootUid(instance.type, instance.expandedConfig);
-    const own = { ...instance, config: rebuiltConfig(instance, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig))) };
+    const rebuilt = rebuiltConfig(instance, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig)));
+    const own = withImageDefaults({ ...instance, config: rebuilt }, instance.profileContents, image);
     const after = { ...instance, ...layered(own, expand(own, instance.profileContents)) };
     this.store.readNow((view) => admit(view, this.checks, after, { before: instance, trusted: after.config }));
     await this.foreign.check(volume, { action: 'replace' });
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
+    if (files !== undefined && instance.type === 'virtual-machine') await requireImageDisks(files, instance.name, after.expandedDevices);
     const config = this.store.readNow((view) => findStorageVolume(view, volume))?.config;
     // No instance has a dot in its name.
     const made: InstanceVolume = { ...volume, config, name: `${volume.name}.rebuild`, key: `${volume.key}.rebuild` };

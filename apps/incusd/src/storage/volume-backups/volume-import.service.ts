@@ -1,9 +1,11 @@
+import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { quote } from '@incus/api/go-text.js';
 import { requireName, snapshotNameError, splitSnapshotName, storageVolumeNameError } from '@incus/api/names.js';
+import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import { insertVolumeSnapshot, type NewStorageVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
@@ -16,12 +18,18 @@ import {
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type DescribedVolumeBackup, readVolumeBackupIndex } from '@incus/drivers/image/backup-unpack.js';
+import type { CheckedDisk } from '@incus/drivers/image/disk-check.js';
+import { type ConversionOptions, writeDisk } from '@incus/drivers/image/disk-image.js';
+import { type ForeignFile, openForeign, plainFileOf, probeForeign } from '@incus/drivers/image/foreign/foreign-file.js';
+import { Staging } from '@incus/drivers/image/foreign/staging.js';
 import { copyDisk } from '@incus/drivers/storage/disk-content.js';
-import { diskBytesOf } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesOf, type VolumeDisk } from '@incus/drivers/storage/disk-file.js';
+import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
-import { Uploads } from '../../volumes/backups/uploads.js';
+import { stepProgress } from '../../operations/step-progress.js';
+import { Uploads, type UploadWork } from '../../volumes/backups/uploads.js';
 import { checkBackend, type RestoredVolume, unpackVolume } from '../../volumes/backups/volume-archive.js';
 import { knownConfig } from '../../volumes/known-config.js';
 import { StoreOf } from '../../store.port.js';
@@ -42,7 +50,12 @@ interface Plan {
   readonly snapshots: readonly ImportedSnapshot[];
 }
 
-/** Custom volumes out of uploads: backups, and disks to be read only. */
+interface Target {
+  readonly pool: string;
+  readonly name: string;
+}
+
+/** Custom volumes out of uploads: backups, ISOs, and disks in the formats of other programs. */
 @Injectable()
 export class VolumeImportService {
   constructor(
@@ -54,9 +67,11 @@ export class VolumeImportService {
   ) {}
 
   /** Receives the whole body and looks at what it says; unpacking is the operation's. An upload that breaks off leaves nothing. */
-  async backup(caller: Caller, pool: string, body: Readable, wantedName: string): Promise<Operation> {
+  async backupOrDisk(caller: Caller, pool: string, body: Readable, wantedName: string, isDisk: boolean): Promise<Operation> {
     this.mounts.usable(pool);
     return this.uploads.receive(caller, body, async (file) => {
+      const foreign = await probeForeign(file, isDisk);
+      if (foreign !== undefined) return this.foreignWork(caller, { pool, name: wantedName }, foreign, isDisk);
       const backup = await readVolumeBackupIndex(file, caller.signal);
       const plan = await this.store.read((view) => this.plan(view, caller, pool, backup, wantedName));
       const { volume } = plan;
@@ -72,28 +87,95 @@ export class VolumeImportService {
   /** A disk that is only read: what is uploaded, as it is. */
   async iso(caller: Caller, pool: string, body: Readable, name: string): Promise<Operation> {
     if (name === '') throw invalid('Missing volume name');
-    requireName(storageVolumeNameError, name);
-    this.mounts.usable(pool);
-    const volume = await this.store.read((view) => ({ ...this.keyOf(view, caller, pool, name), contentType: 'iso' as const }));
-    await this.store.read((view) => checkFree(view, volume));
-    return this.uploads.receive(caller, body, async (file, bytes) => ({
+    this.requireFree(caller, { pool, name });
+    return this.uploads.receive(caller, body, async (file) => ({
       ...shown(caller, pool, name),
       description: 'Creating storage volume',
       failure: 'Failed creating custom volume from ISO',
-      run: async (signal) => {
-        if (bytes === 0) throw new Fault('internal', 'Size cannot be zero');
-        const row = { ...volume, description: '', createdAt: new Date().toISOString(), config: { size: String(bytes) } };
-        await this.turns.run(volume, () =>
-          this.make(caller, { volume: row, snapshots: [] }, signal, (to) =>
-            to.create(async (_directory, disk) => {
-              await copyDisk(file, disk, signal);
-              // Whole blocks, as every disk.
-              await disk.fit(diskBytesOf({ size: String(bytes) }));
-            }),
-          ),
-        );
-      },
+      run: (signal) => this.createFromIso(caller, { pool, name }, file, signal),
     }));
+  }
+
+  /** `wanted`, or with the lowest number behind it that no custom volume of the pool has. */
+  freeName(caller: Caller, pool: string, wanted: string): string {
+    return this.store.readNow((view) => {
+      let name = wanted;
+      for (let count = 2; findStorageVolume(view, this.keyOf(view, caller, pool, name)) !== undefined; count++) name = `${wanted}-${count}`;
+      return name;
+    });
+  }
+
+  /** A block volume of the size that a guest sees. @param disk A number is the size of an empty one. */
+  createFromDisk(
+    caller: Caller,
+    target: Target,
+    disk: CheckedDisk | number,
+    options: ConversionOptions & { readonly signal: AbortSignal },
+  ): Promise<void> {
+    const size = String(typeof disk === 'number' ? disk : disk.bytes);
+    const config = withPoolPresets(this.mounts.usable(target.pool).spec.config, 'custom', { size }, 'block');
+    return this.createFilled(caller, { ...target, contentType: 'block', config }, options.signal, async (to) => {
+      if (typeof disk !== 'number') await writeDisk(disk, to, options);
+    });
+  }
+
+  private async createFromIso(caller: Caller, target: Target, file: string, signal: AbortSignal): Promise<void> {
+    const { size } = await stat(file);
+    if (size === 0) throw new Fault('internal', 'Size cannot be zero');
+    const volume = { ...target, contentType: 'iso', config: { size: String(size) } } as const;
+    await this.createFilled(caller, volume, signal, (to) => copyDisk(file, to, signal));
+  }
+
+  private async createFilled(
+    caller: Caller,
+    { pool, name, ...content }: Target & Pick<NewStorageVolume, 'contentType' | 'config'>,
+    signal: AbortSignal,
+    fill: (disk: VolumeDisk) => Promise<void>,
+  ): Promise<void> {
+    const key = this.store.readNow((view) => this.keyOf(view, caller, pool, name));
+    const volume = { ...key, ...content, description: '', createdAt: new Date().toISOString() };
+    await this.turns.run(volume, async () => {
+      this.requireFree(caller, volume);
+      await this.make(caller, { volume, snapshots: [] }, signal, (to) =>
+        to.create(async (_directory, disk) => {
+          await fill(disk);
+          // Whole blocks, as every disk.
+          await disk.fit(diskBytesOf(volume.config));
+        }),
+      );
+    });
+  }
+
+  private requireFree(caller: Caller, { pool, name }: Target): void {
+    requireName(storageVolumeNameError, name);
+    this.mounts.usable(pool);
+    this.store.readNow((view) => checkFree(view, this.keyOf(view, caller, pool, name)));
+  }
+
+  /** @param isDisk The client says so: also for data without a signature, or with that of an ISO. */
+  private foreignWork(caller: Caller, target: Target, foreign: ForeignFile, isDisk: boolean): UploadWork {
+    if (foreign.kind === 'unknown' && !isDisk)
+      throw invalid(
+        'Unsupported compression or format: the file is no backup, no ISO and no disk with a known signature. Import a raw disk with --type=disk, or convert it to qcow2 with qemu-img',
+      );
+    if (target.name === '') throw invalid('Missing volume name: the file is a disk or an ISO. Give a name after the file');
+    this.requireFree(caller, target);
+    const run = (signal: AbortSignal, operation: Operation): Promise<void> =>
+      this.uploads.inScratch(async (folder) => {
+        const onProgress = stepProgress(operation, 'create_volume_progress');
+        const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
+        const staging = new Staging({ folder, bytesMax, onProgress, signal });
+        if (foreign.kind === 'iso' && !isDisk) return this.createFromIso(caller, target, await plainFileOf(foreign, staging), signal);
+        const machine = await openForeign(foreign, staging);
+        if (machine === undefined) throw invalid('The archive holds more than a disk. Import an image with "incus image import"');
+        if (machine.further.length > 0)
+          throw invalid(
+            `The OVA has ${machine.further.length + 1} disks. Use "incus image import", or unpack it with tar and import each disk`,
+          );
+        await this.createFromDisk(caller, target, machine.boot, { signal, onProgress: (share) => onProgress('Converting', share) });
+      });
+    const failure = 'Failed creating custom volume from disk';
+    return { ...shown(caller, target.pool, target.name), description: 'Creating storage volume', failure, cancellable: true, run };
   }
 
   private plan(view: View, caller: Caller, pool: string, backup: DescribedVolumeBackup, wantedName: string): Plan {

@@ -1,19 +1,18 @@
-import { createWriteStream } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
+import { saveSparse } from '@incus/drivers/image/sparse-file.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationSpec } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { BackupFiles } from './backup-files.js';
 
 /** The operation that uses an upload, decided once the upload is complete. */
-export interface UploadWork extends Pick<OperationSpec, 'description' | 'project' | 'resources'> {
+export interface UploadWork extends Pick<OperationSpec, 'description' | 'project' | 'resources' | 'cancellable'> {
   /** What an error of the work begins with. */
   readonly failure: string;
-  readonly run: (signal: AbortSignal) => Promise<void>;
+  readonly run: (signal: AbortSignal, operation: Operation) => Promise<void>;
   /** Called at the end, after success and failure. */
   readonly over?: () => void;
 }
@@ -33,17 +32,14 @@ export class Uploads {
   async receive(caller: Caller, body: Readable, plan: (file: string, bytes: number) => Promise<UploadWork>): Promise<Operation> {
     const file = this.files.working();
     const discard = (): Promise<void> => rm(file, { force: true });
+    const chunks = body.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
     try {
-      const { failure, run, over, ...shown } = await this.files.use(async () => {
-        const target = createWriteStream(file, { flags: 'wx', mode: 0o600 });
-        await pipeline(body, target);
-        return plan(file, target.bytesWritten);
-      });
+      const { failure, run, over, ...shown } = await this.files.use(async () => plan(file, await saveSparse(file, chunks)));
       return this.operations.begin(caller, {
         ...shown,
-        run: async (_operation, signal) => {
+        run: async (operation, signal) => {
           try {
-            await this.files.use(() => run(signal));
+            await this.files.use(() => run(signal, operation));
           } catch (error) {
             throw faultFrom(failure, error);
           } finally {
@@ -53,8 +49,22 @@ export class Uploads {
         },
       });
     } catch (error) {
+      // The client wants to finish its upload before it listens.
+      await chunks.return?.();
+      body.resume();
       await discard();
       throw noRoom(error);
+    }
+  }
+
+  /** Runs a part of the work on an upload with an empty directory, which is removed afterwards or by the next start. */
+  async inScratch<T>(work: (folder: string) => Promise<T>): Promise<T> {
+    const folder = this.files.working();
+    await mkdir(folder, { mode: 0o700 });
+    try {
+      return await work(folder);
+    } finally {
+      await rm(folder, { recursive: true, force: true });
     }
   }
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifInstalled } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
+import { isImportedGuest } from '../../image/imported-guest.js';
 import type { InstanceSpec } from '../driver.js';
 
 /** Programs that write ISO images and take the same options. */
@@ -40,9 +41,11 @@ export async function makeDisc(
 export function seedOf({ name, config }: Pick<InstanceSpec, 'name' | 'config'>): Readonly<Record<string, string>> {
   const text = (key: string): string => config[`cloud-init.${key}`] ?? config[`user.${key}`] ?? '';
   const nothing = '#cloud-config\n{}\n';
+  // Other guests keep the id that they know: with a new one, cloud-init would replace their SSH host keys.
+  const id = (isImportedGuest(config) ? config['volatile.cloud-init.instance-id'] : undefined) ?? name;
   return {
     // Quoted: a name may look like a number.
-    'meta-data': `instance-id: "${name}"\nlocal-hostname: "${name}"\n${config['user.meta-data'] ?? ''}\n`,
+    'meta-data': `instance-id: "${id}"\nlocal-hostname: "${name}"\n${config['user.meta-data'] ?? ''}\n`,
     'user-data': text('user-data') || nothing,
     'vendor-data': text('vendor-data') || nothing,
     'network-config': text('network-config'),

@@ -6,6 +6,7 @@ import { ifPresent, isPresent } from '../../../host/if-present.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { NOBODY } from '../../../host/process.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
+import { installAgent, isImportedGuest } from '../../../image/imported-guest.js';
 import type { InstanceSpec } from '../../driver.js';
 import { originOf } from '../guest-hardware.js';
 import { shareTag } from '../qemu-names.js';
@@ -98,15 +99,16 @@ async function findAgent(agentPath: string, { architecture, config }: InstanceSp
 const isIn = async (folder: string, name: string): Promise<boolean> => (await ifPresent(lstat(join(folder, name)))) !== undefined;
 
 /** The next step for a user whose guest has no running agent. */
-export async function whyNoAgent(spec: Pick<InstanceSpec, 'volumePath' | 'config'>): Promise<string> {
+export async function whyNoAgent(spec: Pick<InstanceSpec, 'name' | 'volumePath' | 'config'>): Promise<string> {
   const wasHandedOver = await isIn(join(spec.volumePath, 'config'), programOf(spec));
   if (isWindows(spec.config))
     return wasHandedOver
       ? 'Windows needs the vsock driver of virtio-win and a disk with source=agent:config. Run install.ps1 from that disk'
       : 'This server has no agent for Windows. Install the package "incus-agent", 7.0 or later, and restart the instance';
-  return wasHandedOver
+  const step = wasHandedOver
     ? 'Wait until the guest has booted, or use "incus console" to start incus-agent in it'
     : 'This server had none for it. Install the package "incus-agent" and restart the instance';
+  return isImportedGuest(spec.config) ? `${step}. An imported disk comes without the agent. ${installAgent(spec.name)}` : step;
 }
 
 /** Made after the package was installed, with its size. Writing it at each start would fill snapshots. */

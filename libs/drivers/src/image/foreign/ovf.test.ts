@@ -1,0 +1,95 @@
+import { expect, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
+import { ovfText } from '../../../../../test/fixtures/images/foreign-disks.js';
+import { holds } from '../../../../../test/simulation/holds.js';
+import { Seeded } from '../../../../../test/simulation/seeded.js';
+import { diskFormatOf } from '../disk-format.js';
+import { partitionTableOf } from '../partition-table.js';
+import { type OvfMachine, readOvf } from './ovf.js';
+
+const read = (text: string): Promise<OvfMachine> => readOvf(Buffer.from(text));
+const PLAIN = ovfText({ disks: ['a.vmdk', 'b.vmdk', 16] });
+
+test.each([
+  [{}, undefined],
+  [{ firmware: 'bios' }, 'bios'],
+  [{ firmware: 'efi', 'bootOptions.efiSecureBootEnabled': 'false' }, 'efi'],
+  [{ firmware: 'efi', 'bootOptions.efiSecureBootEnabled': 'true' }, 'secure-boot'],
+  [{ firmware: 'efi', 'uefi.secureBoot.enabled': 'TRUE' }, 'secure-boot'],
+])('the settings %j of VMware mean the firmware %s', async (settings, firmware) => {
+  expect((await read(ovfText({ disks: [], settings }))).firmware).toBe(firmware);
+});
+
+test.each([
+  ['windows2019srv_64Guest', true],
+  ['winXPProGuest', true],
+  ['darwin19_64Guest', false],
+])('the guest type %s is Windows: %s', async (osType, isWindows) => {
+  expect((await read(ovfText({ disks: [], osType }))).isWindows).toBe(isWindows);
+});
+
+test('OVF 2 from VirtualBox is read, with the disks in the order of their addresses', async () => {
+  const disk = (id: string, address: number): string =>
+    `<StorageItem><sasd:AddressOnParent>${address}</sasd:AddressOnParent><sasd:HostResource>/disk/${id}</sasd:HostResource><sasd:ResourceType>17</sasd:ResourceType></StorageItem>`;
+  const nic = '<EthernetPortItem><epasd:ResourceType>10</epasd:ResourceType></EthernetPortItem>';
+  const text = `<Envelope><References><File ovf:id="f1" ovf:href="data.vmdk" ovf:size="7"/><File ovf:id="f2" ovf:href="boot.vmdk"/></References>
+    <DiskSection><Disk ovf:diskId="d1" ovf:fileRef="f1"/><Disk ovf:diskId="d2" ovf:fileRef="f2"/></DiskSection>
+    <VirtualSystem ovf:id="desk"><OperatingSystemSection><vbox:OSType>Windows11_64</vbox:OSType></OperatingSystemSection>
+    <VirtualHardwareSection>${disk('d1', 1)}${disk('d2', 0)}${nic}${nic}
+    <Item><rasd:AllocationUnits>MegaBytes</rasd:AllocationUnits><rasd:ResourceType>4</rasd:ResourceType><rasd:VirtualQuantity>4096</rasd:VirtualQuantity></Item>
+    </VirtualHardwareSection><vbox:Machine><Hardware><Firmware type="EFI"/></Hardware></vbox:Machine></VirtualSystem></Envelope>`;
+  expect(await read(text)).toEqual({
+    name: 'desk',
+    memoryBytes: 4 * 1024 ** 3,
+    firmware: 'efi',
+    isWindows: true,
+    disks: [{ file: { name: 'boot.vmdk' } }, { file: { name: 'data.vmdk', bytes: 7 } }],
+    notes: [expect.stringContaining('2 NICs')],
+  });
+});
+
+test('an appliance in several sizes gets its default size', async () => {
+  const cpus = (size: string, count: number): string =>
+    `<Item ovf:configuration="${size}"><InstanceID>1</InstanceID><ResourceType>3</ResourceType><VirtualQuantity>${count}</VirtualQuantity></Item>`;
+  const sizes =
+    '<DeploymentOptionSection><Configuration ovf:id="s"/><Configuration ovf:id="l" ovf:default="true"/></DeploymentOptionSection>';
+  const text = PLAIN.replace('<VirtualSystem ', `${sizes}$&`).replace('</VirtualHardwareSection>', `${cpus('s', 1)}${cpus('l', 8)}$&`);
+  expect((await read(text)).cpus).toBe(8);
+});
+
+test.each([
+  ['an entity of a DTD', PLAIN.replace('<Envelope', '<!DOCTYPE e [<!ENTITY x "y">]>$&').replace('&amp;', '&x;'), 'Invalid OVF'],
+  ['very deep nesting', '<a>'.repeat(100_000), 'Invalid OVF'],
+  ['two VMs', PLAIN.replace('</Envelope>', '<VirtualSystem/>$&'), 'holds 2 VMs'],
+  ['a disk with a parent', PLAIN.replace('<Disk ', '$&ovf:parentRef="x" '), 'only the changes'],
+  ['files in chunks', PLAIN.replace('<File ', '$&ovf:chunkSize="9" '), 'split into chunks'],
+])('a description with %s is refused', async (_, text, message) => {
+  await expect(read(text)).rejects.toThrow(message);
+});
+
+test('a damaged description is refused as invalid, or gives positive whole numbers', async () => {
+  const tokens = PLAIN.split(/(?<=[>"])|(?=[<"])/);
+  const odd = ['', '-1', '1e9', '9'.repeat(30), 'constructor', 'byte * 2^9999', '../x'];
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= 500; seed++) {
+    const random = new Seeded(seed);
+    const changed = tokens.map((token) => (random.chance(0.006) ? random.pick(random.chance(0.7) ? odd : tokens) : token));
+    const outcome = await read(changed.join('')).then(
+      ({ cpus = 1, memoryBytes = 1, disks }) => {
+        const numbers = [cpus, memoryBytes, ...disks.map((disk) => (disk.file === undefined ? disk.bytes : 1))];
+        return numbers.every((number) => Number.isSafeInteger(number) && number > 0) ? 'read' : `wrong numbers for seed ${seed}`;
+      },
+      (error: unknown) => (error instanceof Fault ? error.kind : `${String(error)} for seed ${seed}`),
+    );
+    outcomes.add(outcome);
+  }
+  expect([...outcomes].sort()).toEqual(['invalid', 'read']);
+});
+
+holds('random bytes behind the signatures of a partition table give a size, and no disk format', (random) => {
+  const head = Buffer.from(Array.from({ length: random.between(512, 3000) }, () => random.pick([0, 0, 1, 0xee, 0xff])));
+  for (const entry of [0, 1, 2, 3]) head[446 + entry * 16] = 0;
+  head.write('\x55\xaaEFI PART', 510, 'latin1');
+  expect(partitionTableOf(head)?.bytesMin).toBeGreaterThanOrEqual(512);
+  expect(diskFormatOf({ head, tail: head.subarray(-512) })).toBeUndefined();
+});

@@ -1,0 +1,69 @@
+import { join } from 'node:path';
+import { invalid } from '@incus/base/fault.js';
+import { openArchive } from '../archive-stream.js';
+import { ByteSource } from '../byte-source.js';
+import { overBudget } from '../qemu-img.js';
+import { type Block, blocksOf, writeSparse } from '../sparse-file.js';
+
+export interface StagingOptions {
+  /** An empty directory for intermediate files. The caller removes it. */
+  readonly folder: string;
+  /** Most bytes that unpacked files may take; undefined: the project has no limit. */
+  readonly bytesMax?: number | undefined;
+  /** @param share From 0 to 1, for each step anew. */
+  readonly onProgress?: (step: string, share: number) => void;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** With holes. More comes only out of a file that was made to keep the daemon busy. */
+const UNPACKED_BYTES_MAX = 16 * 1024 ** 4;
+
+/** The files that one import unpacks on its way, within its limits. */
+export class Staging {
+  private files = 0;
+  private storedBytes = 0;
+
+  constructor(readonly options: StagingOptions) {}
+
+  /** Names from archives never become paths. */
+  newPath(): string {
+    return join(this.options.folder, `${++this.files}`);
+  }
+
+  /** @returns The new file */
+  async save(blocks: AsyncIterable<Block>, onBlock: () => void): Promise<string> {
+    const { signal, bytesMax = Infinity } = this.options;
+    const path = this.newPath();
+    await writeSparse(path, bounded(blocks), (bytes) => {
+      signal?.throwIfAborted();
+      this.storedBytes += bytes;
+      if (this.storedBytes > bytesMax) throw overBudget();
+      onBlock();
+    });
+    return path;
+  }
+
+  /** Reads a file, decompressed if it is compressed. @param work Calls `report` now and then. */
+  async read<T>(file: string, fileBytes: number, work: (chunks: AsyncIterable<Buffer>, report: () => void) => Promise<T>): Promise<T> {
+    const archive = await openArchive(file);
+    try {
+      const result = await work(archive.tar, () => this.options.onProgress?.('Unpacking', archive.packedBytesRead() / fileBytes));
+      if (result !== undefined) await archive.finish();
+      return result;
+    } finally {
+      archive.close();
+    }
+  }
+
+  /** @returns The new file */
+  decompress(file: string, fileBytes: number): Promise<string> {
+    return this.read(file, fileBytes, (chunks, report) => this.save(blocksOf(new ByteSource(chunks)), report));
+  }
+}
+
+async function* bounded(blocks: AsyncIterable<Block>): AsyncGenerator<Block> {
+  for await (const block of blocks) {
+    if (block.at > UNPACKED_BYTES_MAX) throw invalid('The unpacked file is larger than 16TiB');
+    yield block;
+  }
+}

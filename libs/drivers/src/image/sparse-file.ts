@@ -1,0 +1,49 @@
+import { open } from 'node:fs/promises';
+import { ByteSource } from './byte-source.js';
+
+/** Holes begin and end at multiples of this, however the bytes arrive: the same content always gives the same file. */
+export const SPARSE_BLOCK_BYTES = 1024 * 1024;
+const ZEROS = Buffer.alloc(SPARSE_BLOCK_BYTES);
+
+/** @param data At most {@link SPARSE_BLOCK_BYTES}. */
+export const isZeros = (data: Buffer): boolean => data.equals(ZEROS.subarray(0, data.length));
+
+export interface Block {
+  readonly at: number;
+  readonly data: Buffer;
+}
+
+/** The next `bytes` of a source, or all of it, as blocks from the position `start` on. */
+export async function* blocksOf(source: ByteSource, start = 0, bytes = Infinity): AsyncGenerator<Block> {
+  for (let at = start; at < start + bytes; ) {
+    const data = await source.read(Math.min(SPARSE_BLOCK_BYTES, start + bytes - at));
+    if (data.length === 0) return;
+    yield { at, data };
+    at += data.length;
+  }
+}
+
+/**
+ * Writes a new file with holes for blocks of zeros. It ends where the last block does.
+ * @param onBlock Gets the bytes that a block will take on disk, and may throw. @returns The size of the file
+ */
+export async function writeSparse(path: string, blocks: AsyncIterable<Block>, onBlock?: (storedBytes: number) => void): Promise<number> {
+  const file = await open(path, 'wx', 0o600);
+  try {
+    let size = 0;
+    for await (const { at, data } of blocks) {
+      const stored = isZeros(data) ? 0 : data.length;
+      onBlock?.(stored);
+      for (let done = 0; done < stored; ) done += (await file.write(data, done, stored - done, at + done)).bytesWritten;
+      size = Math.max(size, at + data.length);
+    }
+    await file.truncate(size);
+    return size;
+  } finally {
+    await file.close();
+  }
+}
+
+/** As {@link writeSparse}, for a stream. */
+export const saveSparse = (path: string, chunks: AsyncIterable<Buffer>, onBlock?: (storedBytes: number) => void): Promise<number> =>
+  writeSparse(path, blocksOf(new ByteSource(chunks)), onBlock);
