@@ -31,6 +31,7 @@ export const RUN_PACKAGES = [
 export const VIRTUAL_MACHINE_PACKAGES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'swtpm', 'genisoimage'];
 /** What only the tests use. */
 export const TEST_PACKAGES = [
+  'apparmor',
   'debootstrap',
   'dpkg-dev',
   'curl',

@@ -5,7 +5,7 @@
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
  * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/performance.md.
  * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
- * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net.
+ * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
  */
@@ -21,6 +21,7 @@ import { bundleSuite } from './bundle.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 import { machineImage } from './machine-image.mjs';
 import {
+  apparmorInMachine,
   exchangeInMachine,
   hardwareInMachine,
   networksInMachine,
@@ -44,6 +45,7 @@ const { values, positionals } = parseArgs({
     tour: { type: 'boolean' },
     networks: { type: 'boolean' },
     hardware: { type: 'boolean' },
+    apparmor: { type: 'boolean' },
     vsock: { type: 'boolean' },
     exchange: { type: 'boolean' },
     takeover: { type: 'string' },
@@ -63,6 +65,7 @@ if (values.tour) process.exit((await tourInMachine(kinds, modulesOf(kinds))) ? 0
 
 if (values['zfs-peers']) process.exit((await zfsPeersInMachine(positionals)) ? 0 : 1);
 if (values.speed) process.exit((await compareSpeed()) ? 0 : 1);
+if (values.apparmor) process.exit((await apparmorInMachine(positionals)) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
 

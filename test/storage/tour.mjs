@@ -101,6 +101,20 @@ export async function vsockInMachine() {
   }
 }
 
+/** Instances under their AppArmor profiles: see apparmor.sh. The machine gets AppArmor's tools and swtpm from this host. @param parts Of it; empty: all. */
+export function apparmorInMachine(parts) {
+  const tools = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor.d', '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
+  return inMachine('apparmor.sh', `PARTS='${parts.join(' ') || 'devices pools container'}'`, {
+    ...LEAN,
+    modules: ['tun', 'veth', 'overlay', 'vhost_net', 'dm-mod', 'dm-thin-pool'],
+    memoryMib: 3072,
+    folders: {
+      ...Object.fromEntries(tools.map((path) => [`host${path}`, path])),
+      'host/usr/lib/x86_64-linux-gnu/libtpms.so.0': libraryFile('libtpms.so.0'),
+    },
+  });
+}
+
 const XZ_MAGIC = Buffer.from('fd377a585a00', 'hex');
 
 /** Virtual machines between this daemon and a stock one: see exchange.sh. @param stock Folder with the stock packages, unpacked. @param parts Of it. */

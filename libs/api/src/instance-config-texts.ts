@@ -27,7 +27,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'limits.disk.priority': ['Weight of the instance when disks are busy, from 0 to 10.', '`5`'],
   'limits.memory': ['Memory that the instance may use: a size such as `512MiB`, or a share of the host such as `10%`.', 'all'],
   'migration.stateful': undefined,
-  'raw.apparmor': undefined,
+  'raw.apparmor': ['Rules that are added to the AppArmor profile, where the host has AppArmor. A container gets them at its next start.'],
   'raw.idmap': [
     'Maps single ids of the host into the container, or into the host folders of a virtual machine, one entry a line: `both 1000 1000`.',
   ],

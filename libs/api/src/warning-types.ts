@@ -40,6 +40,7 @@ export const WARNING_TYPES = {
   forwardingBlocked: high(1000, 'Another firewall drops traffic of instances'),
   uplinkDown: high(1001, 'The interface of a network has no connection'),
   softwareEmulation: low(1010, 'Virtual machine runs without KVM'),
+  secureBootWithoutKeys: low(1015, 'Secure Boot is not enforced'),
   deviceNodesRemoved: low(1020, 'Device nodes were removed from a volume'),
   changeNotApplied: high(1030, 'A saved change is not in effect'),
   diskFull: high(1031, 'The disk of the database is full'),

@@ -73,7 +73,7 @@ export interface Flags {
 }
 
 /**
- * The only reader of environment variables in the daemon.
+ * The only reader of environment variables in the daemon; the drivers read those for firmware and AppArmor themselves.
  * @param environment INCUS_DIR moves logs, cache and run files below itself, as in Incus.
  */
 export function readSettings(flags: Flags, environment: Readonly<Record<string, string | undefined>>): Settings {

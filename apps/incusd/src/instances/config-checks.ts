@@ -9,6 +9,7 @@ import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/in
 import { changedValues } from '@incus/api/stored-values.js';
 import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { READERS } from '@incus/drivers/documents/readers.js';
+import { rawRules, rulesError } from '@incus/drivers/host/apparmor.js';
 import { canCheckRawConfig, type InstanceType } from '@incus/drivers/instance/driver.js';
 import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
@@ -49,7 +50,7 @@ export const UNSUPPORTED_OPTIONS: Readonly<Record<InstanceType, Options>> = {
 };
 
 /** Instance keys that would be ignored. They promise protection or a right. */
-const UNSUPPORTED_KEYS: readonly RegExp[] = [/^raw\.apparmor$/, /^nvidia\./, /^security\.sev/, /^migration\.incremental\./];
+const UNSUPPORTED_KEYS: readonly RegExp[] = [/^nvidia\./, /^security\.sev/, /^migration\.incremental\./];
 /** What some of them are for. */
 const HARDWARE_OF_KEYS: readonly (readonly [pattern: RegExp, needed: string])[] = [
   [/^nvidia\./, 'an NVIDIA card and its container toolkit'],
@@ -173,6 +174,8 @@ export class ConfigChecks {
       if (problem !== undefined) throw invalid(problem, { key });
     }
     checkStartScriptlet(config);
+    const objection = await rulesError(rawRules(config));
+    if (objection !== undefined) throw invalid(`Invalid raw.apparmor: ${objection}`, { key: 'raw.apparmor' });
     const text = config['raw.lxc'] ?? '';
     const driver = this.drivers.get('container');
     if (text === '' || driver === undefined || !canCheckRawConfig(driver)) return;

@@ -17,7 +17,7 @@ import { type IdSpan, isolatedStart, ownSpan } from './isolated-ids.js';
 /** Used where /etc/subuid and /etc/subgid say nothing about root, as Incus does. */
 const DEFAULT_RANGE = { start: 1_000_000, count: 1_000_000_000 };
 /** Fewer ids than this do not hold a distribution's users. */
-const COUNT_MIN = 65_536;
+export const COUNT_MIN = 65_536;
 
 const BASE_KEY = 'volatile.idmap.base';
 
@@ -31,8 +31,8 @@ const hasMap = (type: InstanceType, config: ConfigMap): boolean => INSTANCE_TYPE
 /** Which host ids containers of this member may use. Read once: a change of /etc/subuid wants a restart, as in Incus. */
 @Injectable()
 export class IdMaps {
-  private readonly uids = rangeOf('/etc/subuid');
-  private readonly gids = rangeOf('/etc/subgid');
+  private readonly uids = subordinateRange('/etc/subuid') ?? DEFAULT_RANGE;
+  private readonly gids = subordinateRange('/etc/subgid') ?? DEFAULT_RANGE;
 
   /**
    * The map of an instance: empty for privileged containers and for virtual machines. An isolated one has ids of its own since its first start; before that,
@@ -119,15 +119,15 @@ function sizeOf(config: ConfigMap): number | undefined {
 }
 const isolatedCount = (config: ConfigMap): number => sizeOf(config) ?? COUNT_MIN;
 
-/** The largest range of root in a subordinate id file. */
-function rangeOf(path: string): IdSpan {
+/** The largest range of root in a subordinate id file; undefined if it has none. */
+export function subordinateRange(path: string): IdSpan | undefined {
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
     // With the default range instead of an unreadable file, containers could get the ids of a user of the host.
     if (!isMissing(error)) throw faultFrom(`Cannot read ${path}`, error);
-    return DEFAULT_RANGE;
+    return undefined;
   }
   const ranges = text
     .split('\n')
@@ -135,6 +135,6 @@ function rangeOf(path: string): IdSpan {
     .filter(([user]) => user === 'root' || user === '0')
     .map(([, start, count]) => ({ start: Number(start), count: Number(count) }))
     .filter((range) => Number.isInteger(range.start) && Number.isInteger(range.count));
-  if (ranges.length === 0) return DEFAULT_RANGE;
+  if (ranges.length === 0) return undefined;
   return ranges.reduce((best, range) => (range.count > best.count ? range : best));
 }

@@ -49,6 +49,8 @@ export const hostShutdownMs = (instance: Pick<InstanceRecord, 'expandedConfig'>)
 
 const EMULATED =
   'QEMU emulates the processor, which is many times slower. Switch on VT-x or AMD-V in the firmware, or nested virtualization';
+const WITHOUT_KEYS =
+  'The variable store of the VM has no keys, so its firmware boots unsigned code. Enroll keys, or set security.secureboot=false';
 
 /** Why an instance ended, as far as we had a part in it; decides which event tells of it. */
 type StopCause = 'stop' | 'shutdown';
@@ -216,6 +218,9 @@ export class InstancePowerService {
     const warning = { kind: 'softwareEmulation', entity: { type: 'instance', id: instance.id } } as const;
     if (handle.isEmulated === true) this.warnings.report({ ...warning, message: EMULATED });
     else if (handle.isEmulated === false) this.warnings.resolve(warning);
+    const keys = { ...warning, kind: 'secureBootWithoutKeys' } as const;
+    if (handle.lacksSecureBootKeys === true) this.warnings.report({ ...keys, message: WITHOUT_KEYS });
+    else if (handle.lacksSecureBootKeys === false) this.warnings.resolve(keys);
   }
 
   private async recordStart(caller: Caller | undefined, instance: InstanceRecord, action: string): Promise<void> {

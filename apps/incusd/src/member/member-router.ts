@@ -27,7 +27,7 @@ const NOT_PASSED_ON = new Set([
 const DEFINED_ANYWHERE = new Set(['storage-pools', 'networks']);
 
 /** The server itself (no name) and its collections that each member answers for itself. */
-const OF_A_MEMBER = new Set(['', 'resources', 'metrics']);
+const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-doctor']);
 
 /**
  * Passes requests on to the member they are about: the owner of an instance, the one that runs an operation, the one that

@@ -147,6 +147,7 @@ export const networkDriversProvider = {
     { provide: NicAttachments.token, useExisting: NicAttachmentsService },
   ],
   exports: [
+    NetworksHere,
     UplinkWatch,
     BgpSpeaker,
     DnsServer,

@@ -13,12 +13,15 @@ import { ServerController } from './server.controller.js';
 import { ServerService } from './server.service.js';
 import { SqlService } from './sql.service.js';
 import { DiskWatch } from './disk-watch.js';
+import { DoctorController } from './doctor/doctor.controller.js';
+import { DoctorService } from './doctor/doctor.service.js';
 
 @Module({
   imports: [DriversModule, NetworksModule],
-  controllers: [ServerController, InternalController],
+  controllers: [ServerController, InternalController, DoctorController],
   providers: [
     DiskWatch,
+    DoctorService,
     ServerService,
     HttpsListener,
     SyslogListener,

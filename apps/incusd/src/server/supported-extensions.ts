@@ -491,6 +491,8 @@ const OWN: readonly string[] = [
   'x_auth_tokens',
   // `/1.0/x-audit`: who changed what.
   'x_audit',
+  // `/1.0/x-doctor`: what the host can do and what it lacks.
+  'x_doctor',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

@@ -16,6 +16,8 @@ import { storageDriversProvider } from '../storage/storage.module.js';
 export interface Drivers {
   readonly storage: StorageDrivers;
   readonly networks: NetworkDrivers;
+  /** The directory with the agents for VMs; empty for the distribution's. */
+  readonly agentPath: string;
   /** Judges instances of a database as the daemon does. */
   readonly checks: (view: View) => ConfigChecks;
 }
@@ -26,6 +28,7 @@ export async function driversOf(settings: Settings, log: Log): Promise<Drivers> 
   return {
     storage: await storageDriversProvider.useFactory(settings, log),
     networks: networkDriversProvider.useFactory(settings, nobody, { id: 1 } as ThisMember, log, {} as OvnSettings),
+    agentPath: settings.agentPath,
     checks: (view) => {
       const store = { readNow: <T>(work: (view: View) => T): T => work(view) } as unknown as Store;
       return new ConfigChecks(store, new Map(), settings, undefined as unknown as DriverFactsService, undefined as unknown as Peers);

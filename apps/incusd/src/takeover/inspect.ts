@@ -24,6 +24,7 @@ import { mountInTheWay } from './file-systems.js';
 import { type Finding, obstacle } from './finding.js';
 import { idmapFindings } from './idmapped-pools.js';
 import { looksLikeIso } from './lvm-names.js';
+import { machineFindings } from './machine-findings.js';
 import type { SourceServer } from './source-server.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
@@ -43,6 +44,7 @@ export async function inspect(file: string, server: SourceServer, paths: Paths, 
       ...networkFindings(view, drivers, member),
       ...configFindings(view, drivers, nodeId),
       ...instanceFindings(view, drivers, nodeId),
+      ...(await machineFindings(view, nodeId, drivers.agentPath)),
     ];
   } finally {
     taken.close();
@@ -131,7 +133,8 @@ function instanceFindings(view: View, { checks }: Drivers, nodeId: number): Find
     if (instance.nodeId !== nodeId) return [];
     const { name, project, type, config, devices, expandedConfig, expandedDevices } = instance;
     const about = named('instance', name, project);
-    if (instance.stateful) return [obstacle(about, 'has saved memory that only the source can read', 'Start it there')];
+    if (instance.stateful && type === 'container')
+      return [obstacle(about, 'has saved memory that only the source can read', 'Start it there')];
     return refusalOf(about, () => {
       const layers = { name, own: { config, devices }, expanded: { config: expandedConfig, devices: expandedDevices } };
       checks(view).instance(type, layers, project, { devices: arriving(expandedDevices) });

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { WarningKind } from '@incus/api/warning-types.js';
+import { lackOfApparmor } from '@incus/drivers/host/apparmor.js';
 import { type CgroupLayout, detectCgroups } from '@incus/drivers/host/cgroup.js';
-import { lackOfApparmor } from '@incus/drivers/instance/lxc/lxc-host.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { WarningsService } from './warnings.service.js';
@@ -23,12 +23,12 @@ export class HostWarnings {
       this.log.warn({ err: error }, 'could not read the control groups of this host');
     }
     const lack = await lackOfApparmor();
-    if (lack !== undefined) this.warnings.report({ kind: 'appArmorNotAvailable', message: lack });
+    if (lack !== undefined) this.warnings.report({ kind: 'appArmorNotAvailable', message: `${lack.reason}. ${lack.advice}` });
   }
 }
 
 /** What cannot be had then, in the words of the limits. */
-const MESSAGES: Partial<Record<WarningKind, string>> = {
+export const MESSAGES: Partial<Record<WarningKind, string>> = {
   missingBlkio: 'disk I/O limits will be ignored',
   missingBlkioWeight: 'disk priority will be ignored',
   missingCpu: 'CPU time limits will be ignored',

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
+import { installAdvice } from './packages.js';
 
 /** The packages of Debian and Ubuntu, with patterns for the programs in them that the daemon runs. */
 const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
@@ -31,10 +32,13 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
   ['gzip', /^gzip$/],
   ['tar', /^tar$/],
   ['kmod', /^modprobe$/],
-  ['apparmor', /^apparmor_parser$/],
+  ['apparmor', /^(apparmor_parser|aa-exec)$/],
   ['mount', /^(u?mount|losetup)$/],
   ['util-linux', /^(blkdiscard|blkid|findmnt|flock|ionice|nsenter|prlimit|setpriv|taskset|unshare|wipefs)$/],
 ];
+
+/** The Debian package that has a program. */
+export const packageOf = (program: string): string | undefined => PACKAGES.find(([, programs]) => programs.test(basename(program)))?.[0];
 
 /** Why a program could not be started, with the package to install if it is missing. @param paths Its working directory and its input. */
 export function notStarted(
@@ -52,6 +56,6 @@ function reasonOf(program: string, { code, message }: NodeJS.ErrnoException, pat
   if (code !== 'ENOENT') return message;
   // The kernel reports a missing program with the same code.
   if (paths.some((path) => path !== undefined && !existsSync(path))) return 'its working directory or input file does not exist (ENOENT)';
-  const [name] = PACKAGES.find(([, programs]) => programs.test(basename(program))) ?? [];
-  return name === undefined ? 'the program is not installed' : `the program is not installed. Install the package "${name}"`;
+  const name = packageOf(program);
+  return name === undefined ? 'the program is not installed' : `the program is not installed. ${installAdvice(name)}`;
 }

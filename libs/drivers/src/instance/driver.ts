@@ -200,6 +200,8 @@ export interface InstanceHandle {
   readonly isUnresponsive?: true;
   /** Of a virtual machine that has just started: the host cannot virtualize. */
   readonly isEmulated?: boolean;
+  /** A VM that has just started with Secure Boot has no keys enrolled. */
+  readonly lacksSecureBootKeys?: boolean;
 }
 
 /** `fenced`: its member had lost the cluster, and another one may run it by now. */

@@ -1,5 +1,6 @@
 import { group } from '../../cli/command.js';
 import { cluster } from './cluster.js';
+import { doctor } from './doctor.js';
 import { init } from './init.js';
 import { recover } from './recover.js';
 import { shutdown } from './shutdown.js';
@@ -10,5 +11,5 @@ export const admin = group({
   name: 'admin',
   runnable: false,
   short: 'Manage incus daemon',
-  commands: [cluster, init, recover, shutdown, sql, waitready],
+  commands: [cluster, doctor, init, recover, shutdown, sql, waitready],
 });

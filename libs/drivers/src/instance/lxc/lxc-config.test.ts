@@ -139,6 +139,15 @@ describe('what single settings add', () => {
     expect(lines).toEqual(expect.arrayContaining(['lxc.apparmor.profile = generated', 'lxc.apparmor.allow_nesting = 1']));
   });
 
+  test('AppArmor: each line of raw.apparmor is a rule, and no empty line clears the earlier ones', () => {
+    const config = { 'raw.apparmor': 'mount fstype=nfs,\n\nlxc.cap.drop =' };
+    const lines = render({ config }, { host: { ...host, apparmorProfile: 'generated' } });
+    expect(lines.filter((line) => line.includes('apparmor.raw'))).toEqual([
+      'lxc.apparmor.raw = mount fstype=nfs,',
+      'lxc.apparmor.raw = lxc.cap.drop =',
+    ]);
+  });
+
   test('lxcfs: its files over those of the kernel', () => {
     const lines = render({}, { host: { ...host, lxcfs: { mountPoint: '/var/lib/lxcfs', entries: ['proc/meminfo'] } } });
     expect(lines).toContain('lxc.mount.entry = /var/lib/lxcfs/proc/meminfo proc/meminfo none bind,optional 0 0');

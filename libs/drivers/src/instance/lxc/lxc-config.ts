@@ -1,5 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/go-text.js';
+import { rawRules } from '../../host/apparmor.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 import type { IdRange, InstanceSpec, MountSpec, NicSpec, RoutedAddresses } from '../driver.js';
 import type { CgroupSetting } from './lxc-limits.js';
@@ -167,6 +168,7 @@ function securityLines(spec: InstanceSpec, host: LxcHost, files: LxcFiles): Line
     // Without it systemd in a container cannot set up its services; a user namespace already limits what a mount can do.
     const nesting = !spec.privileged || isTrue(spec.config['security.nesting']);
     if (host.apparmorProfile === 'generated' && nesting) lines.push(['lxc.apparmor.allow_nesting', '1']);
+    for (const rule of rawRules(spec.config)) lines.push(['lxc.apparmor.raw', rule.trim()]);
   } else {
     lines.push(['lxc.apparmor.profile', 'unconfined']);
   }

@@ -2,7 +2,8 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
-import { ifInstalled, ifPresent, isPresent } from '../../host/if-present.js';
+import { lackOfApparmor } from '../../host/apparmor.js';
+import { ifInstalled, ifPresent } from '../../host/if-present.js';
 import { detectCgroups, type CgroupLayout } from '../../host/cgroup.js';
 import { type NumaNodes, readNumaNodes } from '../../host/numa-nodes.js';
 import { run } from '../../host/process.js';
@@ -66,16 +67,6 @@ export function kernelAtLeast(kernelRelease: string, major: number, minor: numbe
 /** `generated`: LXC makes and loads a profile for each container, where the kernel has AppArmor and the parser is installed. */
 async function apparmorProfile(): Promise<string | undefined> {
   return (await lackOfApparmor()) === undefined ? 'generated' : undefined;
-}
-
-/** Why containers run without a profile of AppArmor; undefined where they have one. */
-export async function lackOfApparmor(): Promise<string | undefined> {
-  const enabled = (await ifPresent(readFile('/sys/module/apparmor/parameters/enabled', 'utf8'))) ?? 'N';
-  if (!enabled.startsWith('Y')) return "AppArmor isn't available on this kernel";
-  if (!(await isPresent('/sys/kernel/security/apparmor/profiles')))
-    return "AppArmor's profiles cannot be reached: securityfs is not mounted";
-  if (!(await isPresent('/usr/sbin/apparmor_parser'))) return 'Instances are started without profiles: install the package "apparmor"';
-  return undefined;
 }
 
 /** What LXC 5 and newer can do; older ones are refused as a whole. */

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/detached.js';
 import { readNote, writeNote } from '../../host/note-file.js';
+import { MachineConfinement } from './machine-confinement.js';
 
 const READY_WAIT_MS = 10_000;
 const LOOK_MS = 5;
@@ -28,11 +29,13 @@ export class MachineHelpers {
   /** The machine's folder of run files, in which they are started. */
   readonly folder: string;
   readonly sidecarPath: string;
+  readonly confinement: MachineConfinement;
   private readonly file: string;
 
   constructor({ runDir, sidecarPath }: { readonly runDir: string; readonly sidecarPath: string }, key: string) {
     this.sidecarPath = sidecarPath;
     this.folder = join(runDir, key);
+    this.confinement = new MachineConfinement(this.folder);
     this.file = join(this.folder, 'helpers.json');
   }
 
@@ -56,9 +59,10 @@ export class MachineHelpers {
     return socket;
   }
 
-  /** Starts a program that is connected already: it has the socket as descriptor 3. */
+  /** Starts swtpm, which is connected already: it has the socket as descriptor 3. @param cwd The directory with its state. */
   async startConnected(device: string, argv: readonly [string, ...string[]], cwd: string, socket: number): Promise<void> {
-    await this.run(device, argv, join(this.folder, `${this.socketOf(device)}.log`), { cwd, descriptors: [socket] });
+    const confined = await this.confinement.tpm(argv, cwd);
+    await this.run(device, confined, join(this.folder, `${this.socketOf(device)}.log`), { cwd, descriptors: [socket] });
   }
 
   private async run(

@@ -12,6 +12,7 @@ import { addressableBy, topologyOf } from './cpu-topology.js';
 import { prepareFirmware } from './firmware.js';
 import { firmwareStrings } from './firmware-strings.js';
 import type { AgentDevices } from './guest-agents.js';
+import { MachineConfinement } from './machine-confinement.js';
 import type { MachineLayout } from './machine-layout.js';
 import { memoryOf, slotsFor } from './machine-memory.js';
 import { makeDisc } from './made-discs.js';
@@ -110,7 +111,8 @@ export async function startMachine(paths: QemuPaths, spec: InstanceSpec, parts: 
   const wanted = await parts.changed(renderQemu(plan));
   await writeFile(files.configuration, configText(wanted.slice(1)), { mode: 0o600 });
   const argv = finishQemu(wanted, plan);
-  const { pid, exited } = await startDetached(argv, files.earlyLog, { cwd: files.folder, descriptors: parts.descriptors });
+  const confined = await new MachineConfinement(files.folder).qemu(argv, spec, { logs: files.logs, firmware: plan.firmware, shares });
+  const { pid, exited } = await startDetached(confined, files.earlyLog, { cwd: files.folder, descriptors: parts.descriptors });
   const process = inspectProcess(pid);
   if (process !== undefined) writeRunRecord(paths.runDir, spec.key, process);
   const failure = async (): Promise<Fault> => {

@@ -7,7 +7,7 @@ import { isImportedGuest } from '../../image/imported-guest.js';
 import type { InstanceSpec } from '../driver.js';
 
 /** Programs that write ISO images and take the same options. */
-const PROGRAMS = [['genisoimage'], ['mkisofs'], ['xorriso', '-as', 'mkisofs']] as const;
+export const DISC_PROGRAMS = [['genisoimage'], ['mkisofs'], ['xorriso', '-as', 'mkisofs']] as const;
 
 /** Guests look for discs by these labels. */
 const LABELS = { agent: 'incus-agent', 'cloud-init': 'cidata' } as const;
@@ -53,7 +53,7 @@ export function seedOf({ name, config }: Pick<InstanceSpec, 'name' | 'config'>):
 }
 
 async function writeDisc(label: string, folder: string, disc: string): Promise<void> {
-  for (const program of PROGRAMS) {
+  for (const program of DISC_PROGRAMS) {
     const result = await ifInstalled(run([...program, '-quiet', '-joliet', '-rock', '-volid', label, '-output', disc, folder]));
     // Not installed: the next.
     if (result === undefined) continue;

@@ -1,9 +1,12 @@
 import { access, constants, readFile } from 'node:fs/promises';
 import { totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { messageOf } from '@incus/base/fault.js';
+import { ok, type Outcome, warning } from '../../host/host-check.js';
 import { type NumaNodes, readNumaNodes } from '../../host/numa-nodes.js';
+import { installAdvice, packageName } from '../../host/packages.js';
 import { run } from '../../host/process.js';
-import { missingFirmware } from './firmware.js';
+import { firmwareBuilds, firmwarePackage } from './firmware-builds.js';
 
 /** What this host offers to virtual machines. */
 export interface QemuHost {
@@ -57,23 +60,21 @@ const OWN_ARCHITECTURE = KERNEL_NAMES[process.arch] ?? process.arch;
 export async function lookAtQemu(architecture = OWN_ARCHITECTURE): Promise<QemuHost> {
   const program = `qemu-system-${architecture}`;
   const cpuInfo = await readFile('/proc/cpuinfo', 'utf8');
-  const [said, spice, devices, firmware, kvm, hasVhostNet, online] = await Promise.all([
+  const [said, spice, devices, kvm, hasVhostNet, online] = await Promise.all([
     // Best-effort probes: a QEMU that cannot run is reported as missing, and the daemon starts without VMs.
     run([program, '--version']).catch(() => undefined),
     run([program, '-spice', 'help']).catch(() => undefined),
     run([program, '-device', 'help']).catch(() => undefined),
-    missingFirmware(architecture),
     architecture === OWN_ARCHITECTURE && hasKvm(cpuInfo),
     isUsable('/dev/vhost-net'),
     readFile('/sys/devices/system/cpu/online', 'utf8'),
   ]);
   const version = /version ([\d.]+)/.exec(said?.stdout ?? '')?.[1] ?? '';
-  const missing = [...(version === '' ? [PACKAGES[architecture] ?? program] : []), ...(firmware === undefined ? [] : [firmware])];
   return {
     architecture,
     program,
     version,
-    reason: reasonOf(architecture, version, missing),
+    reason: reasonOf(architecture, version),
     accelerator: kvm ? 'kvm' : 'tcg',
     // Whatever its exit status: for an option's help that is 1.
     hasSpice: spice?.stdout.includes('disable-ticketing') === true,
@@ -87,10 +88,30 @@ export async function lookAtQemu(architecture = OWN_ARCHITECTURE): Promise<QemuH
   };
 }
 
-function reasonOf(architecture: string, version: string, missing: readonly string[]): string {
-  if (PACKAGES[architecture] === undefined) return `Virtual machines are not supported on ${architecture}`;
-  if (missing.length > 0)
-    return `Virtual machines need ${missing.join(' and ')}: install ${missing.length > 1 ? 'these packages' : 'this package'}`;
-  if (Number.parseFloat(version) < OLDEST) return `QEMU ${version} is too old: ${OLDEST} or newer is needed`;
+/** Whether QEMU is installed and new enough. */
+export function qemuOutcome(architecture: string, version: string): Outcome {
+  const name = PACKAGES[architecture];
+  if (name === undefined) return warning(`Virtual machines are not supported on ${architecture}`, '');
+  if (version === '') return warning('QEMU is not installed, or does not run', installAdvice(name));
+  if (Number.parseFloat(version) >= OLDEST) return ok(`QEMU ${version}`);
+  return warning(`QEMU ${version} is too old: ${OLDEST} or newer is needed`, `Upgrade the package "${packageName(name)}"`);
+}
+
+function reasonOf(architecture: string, version: string): string {
+  const name = PACKAGES[architecture];
+  const qemu = qemuOutcome(architecture, version);
+  if (name === undefined) return qemu.detail;
+  const missing = version === '' ? [name] : [];
+  try {
+    if (firmwareBuilds(architecture, false).length === 0) missing.push(firmwarePackage(architecture));
+  } catch (error) {
+    // The daemon starts without VMs.
+    return messageOf(error);
+  }
+  if (missing.length > 0) {
+    const names = missing.map((one) => packageName(one)).join(' and ');
+    return `Virtual machines need ${names}: install ${missing.length > 1 ? 'these packages' : 'this package'}. "incus admin doctor" lists the optional ones`;
+  }
+  if (qemu.status !== 'ok') return qemu.detail;
   return process.getuid?.() === 0 ? '' : 'Virtual machines need root';
 }

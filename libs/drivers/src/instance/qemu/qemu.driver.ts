@@ -44,6 +44,7 @@ import { AgentLinks } from './agent-links.js';
 import { hostCpuOf, requireSameCpu } from './cpu-flags.js';
 import { cpusAtBoot, runningCpuOf } from './cpu-topology.js';
 import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
+import { lacksSecureBootKeys } from './firmware.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
 import { hardwareFor, hardwareToResume } from './guest-hardware.js';
 import { queuesFor, savedQueues } from './qemu-nics.js';
@@ -225,6 +226,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     const { folder } = filesOf(this.paths, spec.key);
     await refusePendingChanges(folder, spec);
     await writeFile(join(folder, MOVING), '');
+    await this.helpersOf(spec).confinement.follow(after);
     await copyDisks(machine.monitor, new DiskMirrors(machine.monitor, machine.process.pid), after, order);
     // The folder with the agent is the former volume's until then.
     machine.needsNewProcess = true;
@@ -305,7 +307,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
       if (saved !== undefined && agent !== undefined) await this.links.restore(machine, spec, agent);
-      return { pid: process.pid, isEmulated: host.accelerator === 'tcg' };
+      return { pid: process.pid, isEmulated: host.accelerator === 'tcg', lacksSecureBootKeys: await lacksSecureBootKeys(spec) };
     } catch (error) {
       await this.machines.abandon(spec);
       await this.release(spec);
@@ -388,6 +390,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     await this.nicsOf({ key }).clear();
     await this.functionsOf({ key }).giveBack();
     await this.helpersOf({ key }).end();
+    await this.helpersOf({ key }).confinement.unload();
     await rm(join(this.paths.runDir, key), { recursive: true, force: true });
   }
 
@@ -427,6 +430,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     // Some changes, such as those of firmware and boot order, take effect only then.
     machine.needsNewProcess = true;
     await Undo.run(async (undo) => {
+      await this.helpersOf(after).confinement.follow(after);
+      undo.add('restore raw.apparmor', () => this.helpersOf(before).confinement.follow(before));
       await changeDisks(live, diskChanges(before.disks ?? [], after.disks ?? []), readyWhileRunning(this.paths, after), undo);
       // QEMU cannot resize an exported disk: a custom volume that has grown waits for the next update.
       if (!isExported(filesOf(this.paths, after.key).folder)) await live.growDisks(after.disks ?? []);

@@ -10,6 +10,8 @@ import type { MachineHelpers } from './machine-helpers.js';
 /** The program that serves a folder of the host to a guest, in the places of distributions. */
 const PLACES = ['/usr/libexec/virtiofsd', '/usr/lib/qemu/virtiofsd', '/usr/lib/virtiofsd', '/usr/bin/virtiofsd'];
 
+export const findVirtiofsd = (): string | undefined => PLACES.find(existsSync);
+
 /** QEMU's own, until 7.2, takes its options in another form. */
 const OF_QEMU = '/usr/lib/qemu/virtiofsd';
 
@@ -58,7 +60,7 @@ function requireFolder({ device, isFile, made, bus, owners }: MountSpec): void {
 export async function serveFolder(helpers: MachineHelpers, spec: MountSpec): Promise<string> {
   const { device } = spec;
   requireFolder(spec);
-  const program = PLACES.find(existsSync);
+  const program = findVirtiofsd();
   if (program === undefined)
     throw new Fault('invalid', `Device "${device}" needs virtiofsd to share a folder: install the package "virtiofsd"`);
   const command = (socket: string): [string, ...string[]] => {

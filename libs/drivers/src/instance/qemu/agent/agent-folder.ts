@@ -88,7 +88,10 @@ export async function writeConnection(spec: InstanceSpec): Promise<object | unde
 }
 
 /** @returns Undefined when this server has none: guests run without it, or with the one that they got elsewhere. */
-async function findAgent(agentPath: string, { architecture, config }: InstanceSpec): Promise<string | undefined> {
+export async function findAgent(
+  agentPath: string,
+  { architecture, config }: Pick<InstanceSpec, 'architecture' | 'config'>,
+): Promise<string | undefined> {
   const system = isWindows(config) ? 'windows' : 'linux';
   const paths = [join(agentPath || PACKAGED, `incus-agent.${system}.${architecture}`)];
   if (agentPath === '' && system === 'linux') paths.push(join(PACKAGED, 'incus-agent'));

@@ -1,0 +1,47 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { HostCheck } from '@incus/api/doctor.js';
+import { listInstances } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { runProbes } from '@incus/drivers/host/host-check.js';
+import { checkMachineHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
+import { Settings } from '../../config/settings.js';
+import { machineNeeds } from '../../instances/machine-needs.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { NetworksHere } from '../../networks/networks-here.js';
+import { StorageFacts } from '../../storage/storage-facts.port.js';
+import { StoreOf } from '../../store.port.js';
+import { containerProbes } from './container-probes.js';
+import { networkProbes } from './network-probes.js';
+import { storageProbes } from './storage-probes.js';
+
+/** Looks at this member's host again for every request, so that a package shows as soon as it is installed. */
+@Injectable()
+export class DoctorService {
+  constructor(
+    @Settings private readonly settings: Settings,
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(NetworksHere) private readonly networks: NetworksHere,
+    @StorageFacts private readonly storage: StorageFacts,
+  ) {}
+
+  async checks(): Promise<HostCheck[]> {
+    const namesOf = (drivers: readonly { readonly name: string }[]): string[] => drivers.map(({ name }) => name);
+    const areas = await Promise.all([
+      runProbes('containers', containerProbes(this.settings.paths)),
+      this.machineChecks(),
+      runProbes('networks', networkProbes(this.networks.all.filter(({ type }) => type === 'bridge'))),
+      runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
+    ]);
+    return areas.flat();
+  }
+
+  /** Everything for VMs is optional until a VM of this member cannot start without it. */
+  private async machineChecks(): Promise<HostCheck[]> {
+    const { checks } = await checkMachineHost(this.settings.agentPath);
+    const instances = this.store.readNow((view) => listInstances(view, undefined));
+    const machines = instances.filter(({ type, nodeId }) => type === 'virtual-machine' && nodeId === this.thisMember.id);
+    const required = new Set(machines.flatMap((machine) => machineNeeds(machine).required));
+    return checks.map((check) => (check.status === 'warning' && required.has(check.name) ? { ...check, status: 'error' } : check));
+  }
+}

@@ -1,0 +1,56 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { HostCheck } from '@incus/api/doctor.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { judgeSubordinateIds } from './container-probes.js';
+
+const PATH = process.env['PATH'];
+let slice: DaemonSlice;
+let programs = '';
+
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  programs = mkdtempSync(join(tmpdir(), 'incus-doctor-'));
+  process.env['PATH'] = programs;
+});
+afterAll(async () => {
+  process.env['PATH'] = PATH;
+  rmSync(programs, { recursive: true });
+  await slice.dispose();
+});
+
+const check = async (name: string): Promise<HostCheck | undefined> =>
+  (await slice.ok<HostCheck[]>('GET', '/1.0/x-doctor')).find((one) => one.name === name);
+
+test('a missing program is reported with its package, and is seen once it is installed', async () => {
+  expect(await check('dnsmasq')).toMatchObject({ area: 'networks', status: 'error', advice: expect.stringContaining('package "dnsmasq') });
+  writeFileSync(join(programs, 'dnsmasq'), '', { mode: 0o755 });
+  expect(await check('dnsmasq')).toMatchObject({ status: 'ok', advice: '' });
+});
+
+test('a missing swtpm is a warning until a VM of this member has a TPM', async () => {
+  expect((await check('swtpm'))?.status).toBe('warning');
+  await slice.addPool('default');
+  const devices = { root: { type: 'disk', path: '/', pool: 'default' }, tpm: { type: 'tpm' } };
+  await slice.outcome(
+    await slice.ask('POST', '/1.0/instances', { name: 'vm', type: 'virtual-machine', source: { type: 'none' }, devices }),
+  );
+  expect((await check('swtpm'))?.status).toBe('error');
+});
+
+test('a server that is not clustered refuses the name of a different member', async () => {
+  expect((await slice.ask('GET', '/1.0/x-doctor?target=two')).error).toBe('Cluster member not found');
+});
+
+const MANY = { start: 1_000_000, count: 65_536 };
+
+test.each([
+  [MANY, MANY, true, 'ok'],
+  [undefined, undefined, false, 'ok'],
+  [MANY, undefined, true, 'error'],
+  [{ ...MANY, count: 1000 }, MANY, false, 'error'],
+])('the subordinate ids %j and %j, with newuidmap %j, are %s', (uids, gids, hasNewuidmap, status) => {
+  expect(judgeSubordinateIds(uids, gids, hasNewuidmap).status).toBe(status);
+});

@@ -1,0 +1,83 @@
+/** The AppArmor rules for a VM's QEMU and swtpm. Pure. */
+import { isTrue } from '@incus/api/go-text.js';
+import { escapePath } from '../../host/apparmor.js';
+import { rawArguments } from './raw-options.js';
+
+type Config = Readonly<Record<string, string>>;
+
+/** @param path Without symbolic links. */
+export const fileRule = (path: string, access: string): string => `"${escapePath(path)}" ${access},`;
+
+/** For a directory and everything below it. */
+export const treeRule = (path: string, access: string): string => `"${escapePath(path.replace(/\/$/, ''))}/{,**}" ${access},`;
+
+/** Both programs start as root, change to the user `nobody`, and talk over sockets that the daemon hands them. */
+const COMMON = [
+  '#include <abstractions/base>',
+  '#include <abstractions/openssl>',
+  '#include if exists <abstractions/nss-systemd>',
+  'capability dac_override dac_read_search setgid setuid,',
+  '/etc/{nsswitch.conf,passwd,group} r,',
+  '/sys/kernel/mm/{hugepages,transparent_hugepage}/{,**} r,',
+  'signal (receive),',
+  'unix,',
+];
+
+const QEMU = [
+  // QEMU attaches to TAP devices by name, while it still is root.
+  'capability ipc_lock net_admin sys_rawio sys_resource,',
+  // libusb listens to udev.
+  'network netlink raw,',
+  '/dev/{kvm,vhost-net,vhost-vsock,net/tun,iommu,udmabuf} rw,',
+  '/dev/vfio/** rw,',
+  '/dev/bus/usb/{,*/} r,',
+  '/dev/ r,',
+  '/etc/{machine-id,os-release} r,',
+  '/etc/{qemu,gnutls,pki/tls,crypto-policies}/** r,',
+  '/run/udev/data/* r,',
+  // Modules of a QEMU whose package was upgraded while it runs.
+  '/run/qemu/*/*.so mr,',
+  '/sys/{bus,class}/{,**} r,',
+  '/sys/devices/** r,',
+  '/sys/module/{vhost,kvm,kvm_amd,kvm_intel}/** r,',
+  // Firmware and option ROMs.
+  '/usr/share/** rk,',
+  '@{PROC}/{version,cmdline,sys/vm/max_map_count} r,',
+  '@{PROC}/@{pid}/{cgroup,cmdline,cpuset,gid_map,uid_map,mounts,fd/} r,',
+  '@{PROC}/@{pid}/task/*/comm rw,',
+];
+
+/** What `raw.qemu` commonly adds: VNC, user networking, terminals. */
+const RAW_QEMU = ['#include <abstractions/nameservice>', '#include <abstractions/consoles>', '/dev/ptmx rw,'];
+
+const rawQemuKeys = (config: Config): string[] => Object.keys(config).filter((key) => key.startsWith('raw.qemu') && config[key] !== '');
+
+/** The rules that do not depend on `raw.apparmor` or on the paths of a VM. */
+export const qemuRules = (config: Config): string[] => [
+  ...COMMON,
+  ...QEMU,
+  ...(rawQemuKeys(config).length > 0 ? RAW_QEMU : []),
+  // AppArmor reports a memfd of huge pages under this name when QEMU sets its size.
+  ...(isTrue(config['limits.memory.hugepages']) ? ['/ rw,'] : []),
+];
+
+/** @param volume Holds the state, whose directory is renamed after a live migration. @param folder The VM's run directory. */
+export const tpmRules = (program: string, volume: string, folder: string): string[] => [
+  ...COMMON,
+  'capability chown fowner fsetid,',
+  // The kernel asks for it when swtpm loads its seccomp filter, which works without it.
+  'deny capability sys_admin,',
+  fileRule(program, 'mr'),
+  `"${escapePath(volume)}/tpm.*/{,**}" rwk,`,
+  `"${escapePath(folder)}/{pair-*,*.log}" rw,`,
+];
+
+/** The absolute paths that `raw.qemu` and the keys below it name. These keys grant the rights of root anyway. */
+export function pathsInRawKeys(config: Config): string[] {
+  // The kernel's command line names paths of the guest.
+  const words = rawArguments(config['raw.qemu']).filter((_word, index, all) => !/^--?append$/.test(all[index - 1] ?? ''));
+  const texts = [...words, ...rawQemuKeys(config).flatMap((key) => (key === 'raw.qemu' ? [] : (config[key] ?? '')))];
+  const quoted = texts.flatMap((text) => [...text.matchAll(/"([^"\n]*)"|'([^'\n]*)'/g)].map(([, one, other]) => one ?? other ?? ''));
+  const options = [...words, ...quoted].flatMap((word) => word.split(/(?<!,),(?!,)/));
+  return options.flatMap((option) => /^(?:[\w.-]+[=:])*(\/[^/].*)$/.exec(option)?.[1]?.replaceAll(',,', ',') ?? []);
+}
