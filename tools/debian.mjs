@@ -46,6 +46,8 @@ export const TEST_PACKAGES = [
   'python3',
   'expect',
   'openssh-client',
+  'bzip2',
+  'lz4',
   'prometheus',
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],

@@ -69,8 +69,7 @@ incus storage volume import default data.vmdk data
     const file = args[1]!;
     requireReadable(file);
     const name = args[2] ?? '';
-    if (flags.type !== '' && !['backup', 'iso', 'disk'].includes(flags.type))
-      throw new Error('Import type needs to be "backup" or "iso", or "disk"');
+    if (flags.type !== '' && !['backup', 'iso', 'disk'].includes(flags.type)) throw new Error('Import type needs to be "backup" or "iso"');
     const type = flags.type || typeOfName(file);
     if (type === 'iso' && name === '') throw new Error('Importing ISO images requires a volume name to be set');
     await client.requireExtension(type === 'iso' ? 'custom_volume_iso' : 'custom_volume_backup');
