@@ -3,7 +3,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import { diskRatesError } from './disk-limits.js';
 import { octalMode } from './file-mode.js';
-import { parseInteger } from './go-text.js';
+import { parseInteger, quote } from './go-text.js';
 import type { InstanceTypeName } from './instance.js';
 import { proxyAddressError } from './proxy-device.js';
 import { parseBitSize } from './units.js';
@@ -109,7 +109,11 @@ const PROPAGATIONS = ['', 'private', 'shared', 'slave', 'unbindable', 'rshared',
 const propagation: Check = (value) =>
   PROPAGATIONS.includes(value) ? undefined : `Invalid propagation value. Must be one of: ${PROPAGATIONS.join(', ')}`;
 
+const isWwn: Check = (value) =>
+  /^0x0*[0-9a-fA-F]{1,16}$/.test(value) ? undefined : `Invalid value for a WWN ${quote(value)}: expected 0x and up to 16 hex digits`;
+
 export const DISK_RULES: DeviceRules = {
+  attached: optional(isBool),
   'boot.priority': optional(isUint32),
   'ceph.cluster_name': oneLine,
   'ceph.user_name': oneLine,
@@ -131,6 +135,7 @@ export const DISK_RULES: DeviceRules = {
   size: optional(isSize),
   'size.state': optional(isSize),
   source: oneLine,
+  wwn: optional(isWwn),
 };
 
 /** Checks of network card options; each kind takes some of them. */
@@ -413,7 +418,14 @@ export function deviceRules(kind: DeviceKind, instanceType: InstanceTypeName): D
     case 'unix-hotplug':
       return { ...OWNER_RULES, ...MATCH_RULES };
     case 'usb':
-      return { ...OWNER_RULES, ...MATCH_RULES, busnum: optional(isUint32), devnum: optional(isUint32), serial: anything };
+      return {
+        ...OWNER_RULES,
+        ...MATCH_RULES,
+        attached: optional(isBool),
+        busnum: optional(isUint32),
+        devnum: optional(isUint32),
+        serial: anything,
+      };
     default:
       return nicRules(kind, instanceType);
   }

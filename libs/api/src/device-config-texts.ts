@@ -3,6 +3,8 @@ import type { KeyTexts } from './key-text.js';
 
 /** What each option of a device does. Undefined: it is accepted, but what it asks for is not built. */
 const DISK: KeyTexts = {
+  attached: ['Whether the instance has the disk. A CD-ROM that the guest ejects gets `false`.', '`true`'],
+  wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],
   'boot.priority': ['Disks and interfaces with higher numbers boot first.', '`1` for the root disk, else `0`'],
   'io.bus': [
     'How a disk is connected: `virtio-scsi`, `virtio-blk`, `nvme` or `usb`. A folder: `virtiofs` or `9p`.',
@@ -121,6 +123,7 @@ const MATCH: KeyTexts = {
 const USB: KeyTexts = {
   ...OWNER,
   ...MATCH,
+  attached: ['Whether the device is plugged in to the instance.', '`true`'],
   busnum: ['Bus that the device is on.'],
   devnum: ['Number of the device on its bus. It changes when the device is plugged in again.'],
   required: ['The instance does not start without such a device.', '`false`'],

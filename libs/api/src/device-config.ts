@@ -5,7 +5,7 @@ import { compareAddresses, networkAddress, parseCidr, parseIp } from './address.
 import type { ConfigMap, DevicesMap } from './config-map.js';
 import { DEVICE_INSTANCE_TYPES, type DeviceKind, deviceRules } from './device-config-keys.js';
 import { isRootDisk, rootDisk } from './devices.js';
-import { isFalseOrEmpty, isTrue, listItems, quote } from './go-text.js';
+import { isFalse, isFalseOrEmpty, isTrue, listItems, quote } from './go-text.js';
 import { hostAddressError } from './host-address.js';
 import type { InstanceTypeName } from './instance.js';
 import { deviceNameError, newDeviceNameError } from './names.js';
@@ -240,7 +240,7 @@ function kindError(kind: DeviceKind, subject: Subject, context: DeviceContext): 
     case 'nic-bridged':
       return bridgedError(subject, context) ?? nicError(kind, subject, context);
     case 'disk':
-      return optionError(kind, subject, context) ?? diskError(subject, context);
+      return optionError(kind, subject, context) ?? diskError(subject, context) ?? attachmentError(subject.device, context);
     case 'nic-macvlan':
     case 'nic-physical':
     case 'nic-sriov':
@@ -324,6 +324,14 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
   if (isAbsolute) return 'Storage volumes cannot be specified as absolute paths';
   const hasInitial = Object.keys(device).some((option) => option.startsWith('initial.'));
   return hasInitial && !isRootDisk(device) ? 'Non-root disk device cannot contain initial.* configuration' : undefined;
+}
+
+function attachmentError(disk: Readonly<ConfigMap>, { instanceType }: DeviceContext): string | undefined {
+  if (disk.path === '/' && isFalse(disk.attached)) return 'The root disk cannot be detached';
+  if (!disk.wwn) return undefined;
+  if (instanceType === 'container') return 'WWN cannot be applied to containers';
+  const isFolder = Boolean(disk.path) && disk.path !== '/';
+  return isFolder || (disk['io.bus'] || 'virtio-scsi') !== 'virtio-scsi' ? 'WWN can only be set on virtio-scsi disks' : undefined;
 }
 
 const isSame = (device: Readonly<ConfigMap>, other: Readonly<ConfigMap> = {}): boolean =>

@@ -23,6 +23,8 @@ export interface InstanceState {
   started_at: string;
   /** Virtual machines only. Extension `instances_state_os_info`. */
   os_info: InstanceStateOSInfo | null;
+  /** Not of Incus. Why a running VM is paused or fails, and what to do. Absent while it works. */
+  x_problem?: string;
 }
 
 export interface InstanceStateDisk {

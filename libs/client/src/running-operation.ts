@@ -8,6 +8,7 @@ import type { WebSocketConnection } from './websocket.js';
 
 /** What an operation needs of the client that started it. */
 export interface OperationClient {
+  readonly options?: { readonly onWarning?: ((text: string) => void) | undefined };
   get<T>(url: string, options?: CallOptions): Promise<Versioned<T>>;
   delete(url: string): Promise<void>;
   websocket(url: string, query?: Query): Promise<WebSocketConnection>;
@@ -52,6 +53,8 @@ export class RunningOperation {
   async wait(signal?: AbortSignal): Promise<Operation> {
     if (!isFinalStatus(this.latest.status_code)) await this.waitForEnd(signal);
     if (this.latest.err !== '') throw new OperationError(this.latest.err, this.latest);
+    const warning = this.latest.metadata?.['x_warning'];
+    if (typeof warning === 'string') this.client.options?.onWarning?.(warning);
     return this.latest;
   }
 

@@ -82,6 +82,7 @@ function headText(instance: InstanceFull, type: string, clustered: boolean): str
   let out = line(0, 'Name', instance.name);
   out += line(0, 'Description', instance.description);
   out += line(0, 'Status', instance.status.toUpperCase());
+  if (instance.state?.x_problem) out += line(0, 'Problem', instance.state.x_problem);
   out += line(0, 'Type', instance.ephemeral ? `${type} (ephemeral)` : type);
   out += line(0, 'Architecture', instance.architecture);
   if (instance.location && clustered) out += line(0, 'Location', instance.location);

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isTrue } from '@incus/api/go-text.js';
+import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { StatusCode } from '@incus/api/envelope.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
 import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
@@ -126,7 +126,7 @@ function boundDevice(devices: DevicesMap): string | undefined {
 }
 
 function canFollow(device: Readonly<Record<string, string>>): boolean {
-  if (device['type'] === 'none') return true;
+  if (device['type'] === 'none' || (device['type'] === 'disk' && isFalse(device['attached']))) return true;
   if (device['type'] === 'disk')
     return device['path'] === '/' || device['source'] === 'cloud-init:config' || device['source'] === 'agent:config';
   return device['type'] === 'nic' && (device['network'] ?? '') !== '';

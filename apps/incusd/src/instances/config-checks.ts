@@ -26,6 +26,7 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { devicesOfType } from './instance-spec.js';
 import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../store.port.js';
+import { requireUsableDiskSize, requireUsableMemory } from '@incus/api/usable-sizes.js';
 
 const ANY_INSTANCE: readonly DeviceKind[] = [
   ...(['none', 'disk', 'proxy', 'usb', 'gpu-physical'] as const),
@@ -115,6 +116,7 @@ export class ConfigChecks {
   profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {}, held = {} }: Known = {}): void {
     validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
     refuseUnsupported(changedValues(parts.config, stored));
+    requireUsableMemory('', parts.config, stored);
     validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
     this.requireValidAcls(project, parts.devices, existing);
   }
@@ -135,6 +137,11 @@ export class ConfigChecks {
     const { devices: existing = {}, held = {}, hasSameDevices, isArriving = false } = known;
     if (hasSameDevices === true) return;
     validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing, stored: held, isArriving });
+    if (type === 'virtual-machine' && !isArriving)
+      for (const [name, disk] of devicesOfType(given.expanded.devices, 'disk'))
+        for (const key of ['size', 'size.state'])
+          if (disk[key] !== existing[name]?.[key])
+            naming(`Device validation failed for ${quote(name)}`, () => requireUsableDiskSize(key, disk[key]));
     this.refuseForwarded(given.expanded.devices);
     this.requireValidAcls(project, given.expanded.devices, existing);
     for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
@@ -229,6 +236,7 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   // Documents of profiles were checked when they were written.
   validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
   refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
+  if (isArriving !== true) requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
 }
 
 function naming(wrong: string, check: () => void): void {

@@ -1,25 +1,28 @@
-import { lstatSync, type Stats } from 'node:fs';
+import { existsSync, lstatSync, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { conflict, Fault, faultFrom, invalid, publicMessageOf } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
+import { isFalse, quote } from '@incus/api/go-text.js';
 import type { JudgedInstance } from '@incus/db/admission/judged.js';
 import { exclusiveVolumesOf, holdersOf } from '@incus/db/admission/volume-claims.js';
 import type { View } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
-import { extraDisks, isDiskRequired } from './instance-spec.js';
+import { attachedDisks, isDiskRequired } from './instance-spec.js';
+import { refuseWrappedFile } from '@incus/drivers/instance/qemu/wrapped-disks.js';
 
 /**
- * Paths of the host that new disks name must exist, unless the disk is optional.
+ * Paths of the host that new disks name must exist, unless the disk is optional. A VM takes only raw files.
  *
  * @param before Disks that stay as they are keep working without being looked at again.
  * @throws Fault `invalid`, naming the device.
  */
-export function requireHostPaths(devices: DevicesMap, before: DevicesMap): void {
-  for (const [name, device] of extraDisks(devices)) {
+export function requireHostPaths(devices: DevicesMap, before: DevicesMap, isVm = false): void {
+  for (const [name, device] of attachedDisks(devices)) {
     const { source = '', pool = '' } = device;
-    if (pool !== '' || !source.startsWith('/') || !isDiskRequired(device) || before[name]?.['source'] === source) continue;
-    if (lstatSync(source, { throwIfNoEntry: false }) === undefined)
+    if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
+    // An optional source may be out of reach, which the start reports.
+    if (isVm && existsSync(source)) refuseWrappedFile(name, source);
+    if (isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
       throw faultFrom(
         `Failed add validation for device ${quote(name)}`,
         invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`),

@@ -14,7 +14,7 @@ import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { statSource } from './disk-sources.js';
 import { HostSources } from './host-sources.js';
 import { mergeRawIdmap } from './id-map-merge.js';
-import { type DeviceEntry, extraDisks, isDiskRequired, rootDisk } from './instance-spec.js';
+import { type DeviceEntry, attachedDisks, isDiskRequired, rootDisk } from './instance-spec.js';
 
 /** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
 export interface MachineDisks {
@@ -22,7 +22,7 @@ export interface MachineDisks {
   readonly mounts: readonly MountSpec[];
 }
 
-type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'kind' | 'readonly'>;
+type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
 
 /** With equal priorities the root disk boots before everything else. */
 const ROOT_PRIORITY = '1';
@@ -52,7 +52,7 @@ export class DiskSpecs {
       }),
     ];
     const mounts: MountSpec[] = [];
-    for (const entry of extraDisks(instance.expandedDevices)) {
+    for (const entry of attachedDisks(instance.expandedDevices)) {
       const found = await this.sourceOf(instance, entry);
       if (found === undefined) continue;
       if ('folder' in found) mounts.push(found.folder);
@@ -81,7 +81,7 @@ export class DiskSpecs {
       const isDisc = content === 'iso';
       const disk = await diskIn(path);
       if (disk === undefined) throw fail('The volume has no disk');
-      return { source: { path: disk }, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
+      return { source: { path: disk }, isVolume: true, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
     }
     if (!source.startsWith('/')) throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device ${quote(name)})`);
     const found = await statSource(name, source);
@@ -94,7 +94,7 @@ export class DiskSpecs {
     if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a folder, a disk image or a block device');
     // Its user could exchange the file between this check and the start.
     if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');
-    const isDisc = source.endsWith('.iso');
+    const isDisc = source.toLowerCase().endsWith('.iso');
     return { source: { path: source }, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
   }
 }
@@ -150,7 +150,17 @@ async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSp
   const threads = threadsOf(device);
   if ('threads' in threads && bus !== 'virtio-blk')
     throw invalid(`Failed to start device ${quote(name)}: io.threads needs io.bus=virtio-blk`);
-  return { device: name, ...from, ...threads, bus, cache, bootPriority: Number(device['boot.priority'] || '0'), limits: limitsOf(device) };
+  const wwn = device['wwn'] ? { wwn: device['wwn'] } : {};
+  return {
+    device: name,
+    ...from,
+    ...threads,
+    ...wwn,
+    bus,
+    cache,
+    bootPriority: Number(device['boot.priority'] || '0'),
+    limits: limitsOf(device),
+  };
 }
 
 /** Empty: none. */

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
 import type { DeviceFile } from '@incus/drivers/host/devices/device-file.js';
 import { findGpuCards, gpuFiles } from '@incus/drivers/host/devices/gpu-cards.js';
 import { findUdevFiles } from '@incus/drivers/host/devices/udev-files.js';
@@ -29,7 +29,7 @@ export async function hardwareFiles(tree: SysTree, [name, device]: DeviceEntry):
   }
   const files = device['type'] === 'usb' ? (await findUsbDevices(tree, device)).map(({ file }) => file) : await findUdevFiles(tree, device);
   if (files.length === 0 && isTrue(device['required'])) throw missing(name, 'device');
-  return files;
+  return isFalse(device['attached']) ? [] : files;
 }
 
 /** Hardware of the host for a virtual machine. @throws Fault `invalid` naming the device */
@@ -49,6 +49,7 @@ export async function machineHardware(
 async function usbSpecs(tree: SysTree, [name, device]: DeviceEntry): Promise<UsbSpec[]> {
   const found = (await findUsbDevices(tree, device)).filter(({ isHub }) => !isHub);
   if (found.length === 0 && isTrue(device['required'])) throw missing(name, 'device');
+  if (isFalse(device['attached'])) return [];
   return found.map(({ bus, address, file }) => ({ device: name, place: `${bus}-${address}`, path: file.path }));
 }
 

@@ -55,7 +55,7 @@ export function admit(view: View, checks: Pick<ConfigChecks, 'instance' | 'chang
   }
   validate(checks, after, origin);
   if (together === undefined) requireVolumes(view, [{ before, after }]);
-  if (origin.isElsewhere !== true) requireHostPaths(after.expandedDevices, before?.expandedDevices ?? {});
+  if (origin.isElsewhere !== true) requireHostPaths(after.expandedDevices, before?.expandedDevices ?? {}, after.type === 'virtual-machine');
   // As in Incus, the addresses of a new instance are checked for duplicates when it starts, not when it is created.
   if (before !== undefined) refuseConflicts(view, before, { ...before, ...after, id: before.id }, origin);
 }

@@ -52,6 +52,8 @@ import { SpecBuilder } from './spec-builder.js';
 import { configChanges, hostNaming, READY_KEY, withCloudInitId, withVolatile } from './volatile-keys.js';
 import { admit } from './instance-admission.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
+import { Balloons } from './balloons.js';
+import { DiskSizes } from './disk-sizes.js';
 
 /** Changes an instance's configuration, name and existence. */
 @Injectable()
@@ -68,6 +70,8 @@ export class InstanceChangeService implements EphemeralRemover {
     @Inject(GuestEvents) private readonly guests: GuestEvents,
     @Log private readonly log: Log,
     @ForeignObjects private readonly foreign: ForeignObjects,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
+    @Inject(Balloons) private readonly balloons: Balloons,
   ) {}
 
   /** What the instance would be with `put`. Checks everything; changes nothing. @throws Fault */
@@ -128,14 +132,22 @@ export class InstanceChangeService implements EphemeralRemover {
       );
       await Undo.run(async (undo) => {
         await this.followLive(before, complete);
-        undo.add('restore the running configuration', () => this.followLive(complete, before));
+        const keepsSize = !INSTANCE_TYPES[before.type].sharesKernel;
+        undo.add('restore the running configuration', () => this.followLive(complete, before, { keepsSize }));
         await this.storeUpdate(before, complete, options.announce === 'by-name' ? caller : undefined);
+      }).catch(async (error: unknown) => {
+        // A disk that has grown cannot shrink again.
+        if (rootSizeOf(before) !== rootSizeOf(complete)) await this.sizes.reconcileRoot(id, { overrides: true });
+        throw error;
       });
+      await this.sizes.reconcileRoot(id, { overrides: false });
       this.guests.changed(before, complete);
       this.runtime.tellChange(id);
       await followPorts(this.networks, before, complete);
       // A bridge that was compared with the database during the change has taken the reservations back.
       if (!isDeepStrictEqual(before.expandedDevices, complete.expandedDevices)) await confirmAll(this.networks, complete);
+      const warning = await this.balloons.follow(before, complete);
+      if (warning !== undefined) caller.warn?.(warning);
     });
   }
 
@@ -172,6 +184,8 @@ export class InstanceChangeService implements EphemeralRemover {
     await followPorts(this.networks, before, complete);
     this.guests.changed(before, complete);
     this.runtime.tellChange(before.id);
+    // The change of a profile does not wait for each guest.
+    void this.balloons.follow(before, complete);
   }
 
   /** Device files of the host came or went: what runs gets them or loses them. */
@@ -195,17 +209,26 @@ export class InstanceChangeService implements EphemeralRemover {
    */
   async followLive(before: InstanceRecord, after: InstanceRecord, { keepsSize = false } = {}): Promise<void> {
     if (!isDeepStrictEqual(disksOf(before), disksOf(after))) await this.runtime.requireNoNbd(before.id);
+    if (!keepsSize) await this.sizes.requireRootResizable(before, after);
     const handle = this.runtime.handle(before.id);
     // What it has, rather than what it should have had: a change it could not follow must not spoil the next one.
     const old = handle === undefined ? undefined : (this.runtime.applied(before.id) ?? asFound(await this.specs.complete(before)));
     const reserved = await reservationsOf(this.networks, before);
     await Undo.run(async (undo) => {
       await reserveAll(this.networks, after, undo, reserved);
-      if (!keepsSize) await this.followSize(before, after, undo);
-      if (handle === undefined || old === undefined) return;
-      const next = await this.specs.complete(after);
-      await this.runtime.driver(before.type).update(old, next, handle);
-      this.runtime.setApplied(before.id, next);
+      const { sharesKernel } = INSTANCE_TYPES[after.type];
+      if (!keepsSize && sharesKernel) await this.followSize(before, after, undo);
+      if (handle !== undefined && old !== undefined) {
+        const next = await this.specs.complete(after);
+        const apply = async (from: InstanceSpec, to: InstanceSpec): Promise<void> => {
+          await this.runtime.driver(before.type).update(from, to, handle);
+          this.runtime.setApplied(before.id, to);
+        };
+        await apply(old, next);
+        undo.add('restore the running configuration', () => apply(next, old));
+      }
+      // The disk of a VM grows last, because that cannot be undone.
+      if (!keepsSize && !sharesKernel) await this.followSize(before, after, undo);
     });
     await releaseAll(this.networks, this.store, before, { gone: reserved, kept: await reservationsOf(this.networks, after) });
   }
@@ -219,7 +242,8 @@ export class InstanceChangeService implements EphemeralRemover {
     const [was, becomes] = [this.specs.volumeOf(before), this.specs.volumeOf(after)];
     if ((was.size ?? '') === (becomes.size ?? '') && (was.stateSize ?? '') === (becomes.stateSize ?? '')) return;
     // A disk that has grown stays so: its guest may use the room already.
-    if (INSTANCE_TYPES[after.type].sharesKernel) undo.add('restore the volume limit', () => this.volumes.setSize(was));
+    if (!INSTANCE_TYPES[after.type].sharesKernel) return this.sizes.resizeRoot(after);
+    undo.add('restore the volume limit', () => this.volumes.setSize(was));
     await this.volumes.setSize(becomes);
   }
 
@@ -404,3 +428,5 @@ export const putOf = (record: InstanceRecord): InstancePut => ({
 
 const disksOf = ({ expandedDevices }: InstanceRecord): unknown =>
   new Map(Object.entries(expandedDevices).flatMap(([name, device]) => (device['type'] === 'disk' ? [[name, { ...device }]] : [])));
+
+const rootSizeOf = ({ expandedDevices }: InstanceRecord): string | undefined => rootDisk(expandedDevices)[1]['size'];

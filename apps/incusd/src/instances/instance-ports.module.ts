@@ -4,15 +4,18 @@ import { NetworkNics } from '../networks/nic-attachments.port.js';
 import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
 import { InstancesModule } from './instances.module.js';
 import { InstanceNetworkNics } from './network-nics.js';
+import { AttachedDisks } from '../storage/attached-disks.port.js';
+import { DiskSizes } from './disk-sizes.js';
 
-/** What networks ask of instances. They name it by ports, because instances are built on networks. */
+/** What networks and storage ask of instances. They name it by ports, because instances are built on them. */
 @Global()
 @Module({
   imports: [InstancesModule],
   providers: [
+    { provide: AttachedDisks.token, useExisting: DiskSizes },
     { provide: InstanceAcls.token, useExisting: InstanceAclsReconciler },
     { provide: NetworkNics.token, useClass: InstanceNetworkNics },
   ],
-  exports: [InstanceAcls.token, NetworkNics.token],
+  exports: [AttachedDisks.token, InstanceAcls.token, NetworkNics.token],
 })
 export class InstancePortsModule {}

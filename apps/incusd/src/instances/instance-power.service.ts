@@ -33,6 +33,9 @@ import { SavedMemory } from './saved-memory.js';
 import { SpecBuilder } from './spec-builder.js';
 import { configChanges, hostNaming, READY_KEY, withSocketId, withVolatile } from './volatile-keys.js';
 import { refuseBusyVolumes } from './disk-sources.js';
+import { DiskSizes } from './disk-sizes.js';
+import { GuestProblems } from './guest-problems.js';
+import { LostDisksService } from './lost-disks.service.js';
 
 /** A negative timeout asks for the default. */
 const STOP_TIMEOUT_MS = 600_000;
@@ -56,6 +59,17 @@ const WITHOUT_KEYS =
 type StopCause = 'stop' | 'shutdown';
 
 type RecordStop = (instance: InstanceRecord) => Promise<void>;
+
+interface Ending {
+  readonly force: boolean;
+  readonly timeoutMs: number;
+  /** Ends the wait for a clean shutdown. The guest may still follow the request. */
+  readonly signal?: AbortSignal;
+}
+
+/** Whether the change waits for a clean shutdown. */
+const waitsForGuest = ({ action, force, stateful }: InstanceStatePut): boolean =>
+  !force && (action === 'restart' || (action === 'stop' && !stateful));
 
 /** Starts, stops, freezes; keeps the stored state in step with what really runs. */
 @Injectable()
@@ -87,6 +101,9 @@ export class InstancePowerService {
     @StartupSnapshots private readonly snapshots: StartupSnapshots,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(WarningsService) private readonly warnings: WarningsService,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
+    @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
     @Log private readonly log: Log,
   ) {}
 
@@ -111,10 +128,15 @@ export class InstancePowerService {
       case 'freeze':
         return running && !frozen;
       case 'unfreeze':
-        return frozen;
+        return frozen || this.problems.isHalted(instance.id);
       default:
         return false;
     }
+  }
+
+  /** Whether the caller may cancel the change. */
+  isCancellable(put: InstanceStatePut, instances: readonly InstanceRecord[]): boolean {
+    return waitsForGuest(put) && instances.some(({ id }) => this.runtime.isActive(id));
   }
 
   /** Description of the operation that carries out an action. */
@@ -144,6 +166,9 @@ export class InstancePowerService {
     const activity = action === 'unfreeze' ? 'freeze' : action;
     const isForced = put.force && (action === 'stop' || action === 'restart');
     const record = (instance: InstanceRecord): Promise<void> => this.recordStop(caller, instance, 'stop');
+    // Before the wait for its turn: the request that has it may hang as well.
+    if (waitsForGuest(put) && this.runtime.isFailing(given.id) && this.problems.textOf(given.id) !== undefined)
+      await this.requireRecovery(given);
     await this.inTurnWithin(given, { activity, graceMs: isForced ? 0 : undefined, record }, async (cut) => {
       const isRunning = this.runtime.isRunning(given.id);
       // What was cut short has come to the same. The end of an ephemeral instance has removed it.
@@ -153,10 +178,12 @@ export class InstancePowerService {
         case 'start':
           return this.start(caller, instance, signal, { isStateful: put.stateful });
         case 'stop':
-          return put.stateful ? this.stopStateful(caller, instance, signal) : this.stop(caller, instance, { force: put.force, timeoutMs });
+          return put.stateful
+            ? this.stopStateful(caller, instance, signal)
+            : this.stop(caller, instance, { force: put.force, timeoutMs, signal });
         case 'restart':
           if (!isRunning && cut === undefined) throw new RefusedWork('The instance is already stopped');
-          return this.restart(caller, instance, { force: put.force, timeoutMs }, signal);
+          return this.restart(caller, instance, { force: put.force, timeoutMs, signal });
         case 'freeze':
           return this.freeze(caller, instance);
         case 'unfreeze':
@@ -165,6 +192,18 @@ export class InstancePowerService {
           return unreachable(action, 'action');
       }
     });
+  }
+
+  /** The user may just have made room. @throws Fault `invalid` when the guest still cannot shut down */
+  private async requireRecovery(instance: InstanceRecord): Promise<void> {
+    const { id } = instance;
+    if (
+      this.problems.isHalted(id) &&
+      !this.runtime.isBusy(id) &&
+      (await this.runtime.exclusive(id, 'freeze', () => this.problems.resume(instance)))
+    )
+      return;
+    throw this.problems.refusal(instance, 'shut down');
   }
 
   /** Must be called inside the instance's turn. */
@@ -181,6 +220,7 @@ export class InstancePowerService {
     if (this.runtime.isFrozen(given.id)) return this.unfreeze(caller, given);
     if (this.runtime.isRunning(given.id)) throw new Fault('invalid', 'The instance is already running');
     this.store.readNow((view) => requireDescribable(view, given));
+    await this.lostDisks.recordEjected(given.id);
     const instance = await this.withVolatile(given);
     // Of two that do not run the older one may start: a copy must not keep the original down.
     const isRival = ({ id }: InstanceRecord): boolean => id < instance.id || this.runtime.isRunning(id);
@@ -194,6 +234,7 @@ export class InstancePowerService {
       );
     });
     await this.volumes.reach(this.specs.volumeOf(instance));
+    await this.sizes.reconcileRoot(instance.id, { overrides: false });
     const spec = await this.specs.complete(instance, leaseEpoch);
     const driver = this.runtime.driver(instance.type);
     // Nothing to undo: names and addresses are the instance's, whether it runs or not.
@@ -215,6 +256,7 @@ export class InstancePowerService {
     });
     this.runtime.started(instance.id, handle, Date.now(), spec);
     await this.recordStart(caller, instance, action);
+    if (instance.type === 'virtual-machine') this.warnings.resolve({ kind: 'diskReleased', entity: { type: 'instance', id: instance.id } });
     const warning = { kind: 'softwareEmulation', entity: { type: 'instance', id: instance.id } } as const;
     if (handle.isEmulated === true) this.warnings.report({ ...warning, message: EMULATED });
     else if (handle.isEmulated === false) this.warnings.resolve(warning);
@@ -275,11 +317,7 @@ export class InstancePowerService {
     return instance;
   }
 
-  private async stop(
-    caller: Caller | undefined,
-    instance: InstanceRecord,
-    how: { readonly force: boolean; readonly timeoutMs: number },
-  ): Promise<void> {
+  private async stop(caller: Caller | undefined, instance: InstanceRecord, how: Ending): Promise<void> {
     if (!this.runtime.isRunning(instance.id)) throw new RefusedWork('The instance is already stopped');
     await this.end(instance, how);
     await this.recordStop(caller, instance, this.causes.get(instance.id) ?? 'stop');
@@ -294,6 +332,7 @@ export class InstancePowerService {
 
   /** As {@link end}, and keeps the memory. On failure the instance runs on. */
   private async save(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    if (this.problems.isHalted(instance.id)) throw this.problems.refusal(instance, 'save its state');
     this.causes.set(instance.id, 'stop');
     try {
       const ended = this.runtime.untilStopped(instance.id, undefined);
@@ -305,9 +344,11 @@ export class InstancePowerService {
   }
 
   /** Ends the instance's processes; recording the end is the caller's. */
-  private async end(instance: InstanceRecord, how: { readonly force: boolean; readonly timeoutMs: number }): Promise<void> {
+  private async end(instance: InstanceRecord, how: Ending): Promise<void> {
     const driver = this.runtime.driver(instance.type);
     const spec = this.specs.known(instance);
+    how.signal?.throwIfAborted();
+    if (!how.force && this.problems.isHalted(instance.id)) throw this.problems.refusal(instance, 'shut down');
     this.causes.set(instance.id, how.force ? 'stop' : 'shutdown');
     try {
       if (how.force) {
@@ -321,8 +362,10 @@ export class InstancePowerService {
       const asked = this.requestShutdown(instance).catch(async (error: unknown) => {
         if (!(await this.runtime.untilStopped(instance.id, END_NEWS_MS))) throw error;
       });
+      // A forced stop may be waiting behind this one.
+      this.impatient.get(instance.id)?.();
       // One that hangs does not even take the request.
-      if (!(await Promise.race([ended, asked.then(() => ended)])))
+      if (!(await this.unlessInterrupted(instance, Promise.race([ended, asked.then(() => ended)]), how.signal)))
         throw new Fault(
           'internal',
           `Failed shutting down instance, status is "${this.runtime.status(instance).status}": context deadline exceeded`,
@@ -332,6 +375,24 @@ export class InstancePowerService {
       throw error;
     } finally {
       this.shutdowns.delete(instance.id);
+    }
+  }
+
+  /** @throws Fault when the caller cancels, or the VM is halted, before the instance has ended */
+  private async unlessInterrupted(instance: InstanceRecord, ended: Promise<boolean>, signal: AbortSignal | undefined): Promise<boolean> {
+    let interrupt = (_fault: Fault): void => undefined;
+    const interrupted = new Promise<Fault>((resolve) => (interrupt = resolve));
+    const cancel = (): void => interrupt(new Fault('invalid', 'The wait for the shutdown was cancelled. The instance may still shut down'));
+    signal?.addEventListener('abort', cancel);
+    const stopListening = this.problems.onHalt(instance.id, () => interrupt(this.problems.refusal(instance, 'shut down')));
+    try {
+      const outcome = await Promise.race([ended, interrupted]);
+      if (typeof outcome === 'boolean') return outcome;
+      if (this.runtime.isRunning(instance.id)) throw outcome;
+      return true;
+    } finally {
+      stopListening();
+      signal?.removeEventListener('abort', cancel);
     }
   }
 
@@ -413,7 +474,8 @@ export class InstancePowerService {
     const end = (): void => {
       const isHanging = this.runtime.isFailing(id) && this.runtime.activity(id) !== undefined;
       const kill = this.shutdowns.get(id) ?? (isHanging ? () => this.killHanging(instance, how.record) : undefined);
-      if (kill === undefined || cut !== undefined) return;
+      // Several clean restarts may be ahead, and each is cut short.
+      if (kill === undefined || (cut !== undefined && !this.shutdowns.has(id))) return;
       cut = this.runtime.activity(id);
       killing = kill().catch((error: unknown) => this.log.warn({ err: error, instance: id }, 'could not kill an instance'));
     };
@@ -462,21 +524,17 @@ export class InstancePowerService {
     this.causes.delete(instance.id);
   }
 
-  private async restart(
-    caller: Caller | undefined,
-    instance: InstanceRecord,
-    how: { readonly force: boolean; readonly timeoutMs: number },
-    signal: AbortSignal,
-  ): Promise<void> {
+  private async restart(caller: Caller | undefined, instance: InstanceRecord, how: Ending): Promise<void> {
     if (this.runtime.isRunning(instance.id)) await this.interrupt(instance, how);
-    await this.start(caller, instance, signal, { action: 'instance-restarted' });
+    // A late cancel must not leave the instance stopped.
+    await this.start(caller, instance, new AbortController().signal, { action: 'instance-restarted' });
   }
 
   /**
    * Ends what runs without recording it, because it is about to be started again: should the daemon die before that, the
    * next one does it. Must be called inside the instance's turn.
    */
-  async interrupt(instance: InstanceRecord, how: { readonly force: boolean; readonly timeoutMs: number }): Promise<void> {
+  async interrupt(instance: InstanceRecord, how: Ending): Promise<void> {
     await this.end(instance, how);
     this.causes.delete(instance.id);
     await this.runtime.driver(instance.type).release(this.specs.known(instance));
@@ -492,7 +550,12 @@ export class InstancePowerService {
 
   private async unfreeze(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     if (!this.runtime.isRunning(instance.id)) throw new Fault('invalid', `The ${instance.type} isn't running`);
-    // One that stands still because its pool was full goes on.
+    if (this.problems.isHalted(instance.id)) {
+      this.runtime.setFrozen(instance.id, false);
+      if (!(await this.problems.resume(instance))) throw this.problems.refusal(instance, 'resume');
+    }
+    // The recovery from a halt has an event of its own.
+    if (this.problems.takeRecovered(instance.id) && !this.runtime.isFrozen(instance.id)) return;
     if (!this.runtime.isFrozen(instance.id) && !this.runtime.isFailing(instance.id))
       throw new Fault('invalid', `The ${instance.type} is already running`);
     await this.runtime.driver(instance.type).unfreeze(this.specs.known(instance));

@@ -25,6 +25,10 @@ import { isOfInstance, SnapshotRecovery } from './snapshots/snapshot-recovery.js
 import { driverRef } from './instance-spec.js';
 import { StartScriptlet } from './start-scriptlet.js';
 import { READY_KEY } from './volatile-keys.js';
+import type { DriverEvents } from '@incus/drivers/instance/driver.js';
+import { Balloons } from './balloons.js';
+import { GuestProblems } from './guest-problems.js';
+import { LostDisksService } from './lost-disks.service.js';
 
 /** A start mostly waits for other programs. */
 const STARTS_AT_ONCE = Math.max(4, 2 * availableParallelism());
@@ -52,6 +56,9 @@ export class InstanceRecovery {
     @Inject(DriverFactsService) private readonly driverFacts: DriverFactsService,
     @Inject(DeviceMonitor) private readonly devices: DeviceMonitor,
     @Inject(StartScriptlet) private readonly scriptlet: StartScriptlet,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
+    @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
+    @Inject(Balloons) private readonly balloons: Balloons,
     @Log private readonly log: Log,
   ) {}
 
@@ -59,9 +66,11 @@ export class InstanceRecovery {
   private readonly timers = new Set<NodeJS.Timeout>();
 
   async start(): Promise<void> {
-    const events = {
-      stopped: (instance: { readonly id: number }, target: 'stop' | 'reboot') => this.power.onStopped(instance.id, target),
-      failing: (instance: { readonly id: number }, isFailing: boolean) => this.power.onFailing(instance.id, isFailing),
+    const events: DriverEvents = {
+      stopped: (instance, target) => this.power.onStopped(instance.id, target),
+      failing: (instance, isFailing) => this.power.onFailing(instance.id, isFailing),
+      problem: (instance, problem) => this.problems.follow(instance.id, problem),
+      diskLost: (instance, loss, concerns) => this.lostDisks.follow(instance.id, loss, concerns),
       atStage: this.scriptlet.atStage,
     };
     for (const driver of this.runtime.allDrivers) await driver.open(events);
@@ -106,6 +115,8 @@ export class InstanceRecovery {
     this.moves.stop();
     for (const timer of this.timers) clearTimeout(timer);
     this.devices.stop();
+    this.problems.stop();
+    this.balloons.stop();
     for (const driver of this.runtime.allDrivers) await driver.close();
   }
 
@@ -157,7 +168,10 @@ export class InstanceRecovery {
     const handle = await driver.recover(spec);
     if (handle === undefined) return driver.release(spec);
     this.runtime.started(instance.id, handle, instance.lastUsedAt === undefined ? Date.now() : Date.parse(instance.lastUsedAt), undefined);
-    if (handle.isUnresponsive !== true) return this.runtime.setFrozen(instance.id, await driver.isFrozen(spec));
+    if (handle.isUnresponsive !== true) {
+      this.runtime.setFrozen(instance.id, await driver.isFrozen(spec));
+      return void this.balloons.check(instance);
+    }
     this.log.warn({ instance: instance.name, project: instance.project }, 'instance does not respond; asking again');
     this.askLater(instance);
   }

@@ -187,7 +187,14 @@ export class InstanceRuntime {
 
   /** @param applied Undefined for an instance that was found again. */
   started(id: number, handle: InstanceHandle, startedAtMs: number, applied: InstanceSpec | undefined): void {
-    this.running.set(id, { handle, startedAtMs, applied, frozen: false, failing: handle.isUnresponsive === true, ready: false });
+    this.running.set(id, {
+      handle,
+      startedAtMs,
+      applied,
+      frozen: false,
+      failing: (handle.isUnresponsive ?? handle.isFailing) === true,
+      ready: false,
+    });
     this.tellChange(id);
   }
 

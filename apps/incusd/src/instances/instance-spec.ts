@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
+import { isFalse, isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
 import { architectureOf } from '@incus/api/architecture.js';
 import type { DevicesMap } from '@incus/api/config-map.js';
 import type { DiskSpec } from '@incus/drivers/instance/disk.js';
@@ -53,6 +53,9 @@ export const extraDisks = (devices: DevicesMap): DeviceEntry[] =>
   devicesOfType(devices, 'disk')
     .filter(([, device]) => !(device['path'] === '/' && (device['source'] ?? '') === ''))
     .sort(([, a], [, b]) => ((a['path'] ?? '') < (b['path'] ?? '') ? -1 : 1));
+
+/** The extra disks that the instance gets. */
+export const attachedDisks = (devices: DevicesMap): DeviceEntry[] => extraDisks(devices).filter(([, disk]) => !isFalse(disk['attached']));
 
 /**
  * Interface names inside the instance: those given, then those remembered, then the first free ethN (ibN for InfiniBand), in the

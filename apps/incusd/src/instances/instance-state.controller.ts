@@ -31,7 +31,11 @@ export class InstanceStateController {
       description: this.power.describe(put),
       project: record.project,
       resources: { instances: [link(record.project, 'instances', record.name)] },
-      run: (_operation, signal) => this.power.apply(caller, record, put, signal),
+      outlastsDrain: true,
+      run: (running, signal) => {
+        running.allowCancel(this.power.isCancellable(put, [record]));
+        return this.power.apply(caller, record, put, signal);
+      },
     });
     return accepted(operation);
   }

@@ -11,6 +11,7 @@ import { InstanceRuntime } from './instance-runtime.js';
 import { devicesOfType, rootDisk } from './instance-spec.js';
 import { SpecBuilder } from './spec-builder.js';
 import { reservation } from './nic-reservations.js';
+import { GuestProblems } from './guest-problems.js';
 
 const NO_MEMORY = { usage: 0, usage_peak: 0, total: 0, swap_usage: 0, swap_usage_peak: 0 };
 
@@ -25,10 +26,17 @@ export class InstanceStateService {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @NicAttachments private readonly networks: NicAttachments,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Log private readonly log: Log,
   ) {}
 
   async state(instance: InstanceRecord): Promise<InstanceState> {
+    const state = await this.measure(instance);
+    const problem = this.problems.textOf(instance.id);
+    return problem === undefined ? state : { ...state, x_problem: problem };
+  }
+
+  private async measure(instance: InstanceRecord): Promise<InstanceState> {
     const { status, code } = this.runtime.status(instance);
     const disk = await this.disk(instance);
     const handle = this.runtime.handle(instance.id);

@@ -101,7 +101,9 @@ export class InstancesController {
       description: this.power.describe(state),
       project: caller.project,
       resources: wanted.length === 0 ? {} : { instances: wanted.map((record) => link(record.project, 'instances', record.name)) },
-      run: async (_operation, signal) => {
+      outlastsDrain: true,
+      run: async (running, signal) => {
+        running.allowCancel(this.power.isCancellable(state, wanted));
         await this.power.applyAll(caller, wanted, state, signal);
       },
     });
@@ -130,8 +132,9 @@ export class InstancesController {
       description: 'Updating instance',
       project: record.project,
       resources: this.resources(record),
-      run: () =>
-        this.changes.update(caller, name, (current) => {
+      // The reply has been sent, so the operation carries the warning.
+      run: (running) =>
+        this.changes.update({ ...caller, warn: (text) => running.updateMetadata({ x_warning: text }) }, name, (current) => {
           // Again: of several that were accepted at the same time only one is based on what is there.
           checkIfMatch(request, etagOf(current));
           return put;

@@ -87,6 +87,10 @@ import { BlockVolumes } from './nbd/block-volumes.js';
 import { NbdService } from './nbd/nbd.service.js';
 import { NvramController } from './nvram/nvram.controller.js';
 import { NvramService } from './nvram/nvram.service.js';
+import { Balloons } from './balloons.js';
+import { DiskSizes } from './disk-sizes.js';
+import { GuestProblems } from './guest-problems.js';
+import { LostDisksService } from './lost-disks.service.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule],
@@ -149,6 +153,10 @@ import { NvramService } from './nvram/nvram.service.js';
     RemoteInstances,
     InstancePowerService,
     DiskSpecs,
+    DiskSizes,
+    Balloons,
+    GuestProblems,
+    LostDisksService,
     HostSources,
     DeviceMonitor,
     InstanceProfileUsers,
@@ -177,6 +185,7 @@ import { NvramService } from './nvram/nvram.service.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    DiskSizes,
     InstanceAclsReconciler,
     InstanceBackupKind,
     ClusterCpus,

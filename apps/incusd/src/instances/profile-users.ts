@@ -17,6 +17,7 @@ import { hasDiskLimit } from '@incus/api/project-limits.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesOf } from '@incus/drivers/storage/disk-file.js';
+import { DiskSizes } from './disk-sizes.js';
 
 /** Whether the root disk would lie in another pool, or in none. Whether there are several is checked elsewhere. */
 function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
@@ -44,6 +45,7 @@ export class InstanceProfileUsers implements ProfileUsers {
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(ProfileRollout) private readonly rollout: ProfileRollout,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
   ) {}
 
   async profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
@@ -69,6 +71,7 @@ export class InstanceProfileUsers implements ProfileUsers {
           admit(view, this.checks, after, origin);
           refuseShrinking(view, before, after);
         });
+        await this.sizes.requireRootResizable(before, after);
       } catch (error) {
         throw new Fault('invalid', `Failed to update profile: instance "${after.name}": ${messageOf(error)}`, {}, { cause: error });
       }

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isFalse, isTrue } from '@incus/api/go-text.js';
 import type { IdRange, InstanceSpec, MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
@@ -13,7 +13,7 @@ import { DiskSpecs, limitsOf } from './disk-specs.js';
 import { machineHardware } from './host-hardware.js';
 import { HostSources } from './host-sources.js';
 import { IdMaps } from './id-maps.js';
-import { buildSpec, extraDisks, hasGuestApi, instanceKey, isDiskRequired, nicNames, rootDisk } from './instance-spec.js';
+import { buildSpec, attachedDisks, hasGuestApi, instanceKey, isDiskRequired, nicNames, rootDisk } from './instance-spec.js';
 import { attachedInterfaces } from './attached-nics.js';
 import { NicSpecs } from './nic-specs.js';
 import { proxySpecs } from './proxy-specs.js';
@@ -107,7 +107,7 @@ export class SpecBuilder {
       ...(await this.host.nodes(instance, idmap)),
     ];
     const limited = [{ path: volumePath, limits: limitsOf(rootDisk(instance.expandedDevices)[1]) }];
-    for (const [name, device] of extraDisks(instance.expandedDevices)) {
+    for (const [name, device] of attachedDisks(instance.expandedDevices)) {
       const mount = await this.mount(instance, name, device);
       if (mount === undefined) continue;
       mounts.push(mount);
@@ -127,8 +127,8 @@ export class SpecBuilder {
   /** The delegated volumes that a container may write to as a whole. */
   private async datasets(instance: InstanceRecord): Promise<string[]> {
     const datasets: string[] = [];
-    for (const { type, pool = '', source = '', readonly } of Object.values(instance.expandedDevices)) {
-      if (type !== 'disk' || pool === '' || source.includes('/') || isTrue(readonly)) continue;
+    for (const { type, pool = '', source = '', readonly, attached } of Object.values(instance.expandedDevices)) {
+      if (type !== 'disk' || pool === '' || source.includes('/') || isTrue(readonly) || isFalse(attached)) continue;
       const volume = source === '' ? this.volumeOf(instance) : ({ pool, project: instance.project, type: 'custom', name: source } as const);
       const dataset = await this.volumes.delegate(volume);
       if (dataset !== undefined) datasets.push(dataset);

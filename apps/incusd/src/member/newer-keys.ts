@@ -24,11 +24,11 @@ const keysBelow =
     Object.keys(config).filter((name) => name.startsWith(prefix));
 
 /** An empty value counts: a released version refuses the name of the option. */
-const diskOption =
-  (option: string): Uses =>
+const deviceOption =
+  (type: string, option: string): Uses =>
   ({ devices }) =>
     Object.entries(devices).flatMap(([name, device]) =>
-      device['type'] === 'disk' && device[option] !== undefined ? [`${option} of disk ${quote(name)}`] : [],
+      device['type'] === type && device[option] !== undefined ? [`${option} of ${type} ${quote(name)}`] : [],
     );
 
 const cpuTopology: Uses = ({ config }) => (isCpuTopology(config['limits.cpu']) ? ['a CPU topology in limits.cpu'] : []);
@@ -39,8 +39,9 @@ const NEWER_SETTINGS: readonly (readonly [uses: Uses, extension: string])[] = [
   [key('restricted.images.servers'), 'projects_restricted_image_servers'],
   [key('restricted.storage-pools.access'), 'projects_restricted_storage_pool_access'],
   [key('restricted.virtual-machines.nesting'), 'projects_restricted_virtual_machines_nesting'],
-  [diskOption('attached'), 'disk_attached'],
-  [diskOption('wwn'), 'disk_wwn'],
+  [deviceOption('disk', 'attached'), 'disk_attached'],
+  [deviceOption('usb', 'attached'), 'usb_attached'],
+  [deviceOption('disk', 'wwn'), 'disk_wwn'],
   [cpuTopology, 'instance_limits_cpu_topology'],
   // This key has no extension of its own. It came with the same version as the topology.
   [key('raw.apparmor'), 'instance_limits_cpu_topology'],

@@ -21,6 +21,7 @@ import { StoreOf } from '../store.port.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { LongText } from './exposition.js';
 import { type MeasuredInstance, writeInstanceSeries } from './instance-series.js';
+import { isFalse } from '@incus/api/go-text.js';
 
 /** What was measured is shown again for so long, in milliseconds: two that scrape do not make it twice the work. */
 const KEPT_MS = 8_000;
@@ -173,7 +174,7 @@ interface KnownInstance extends Pick<InstanceRecord, 'id' | 'project' | 'name' |
 const disksOf = ({ expandedDevices }: InstanceRecord): KnownDisk[] =>
   Object.values(expandedDevices).flatMap((device): KnownDisk[] => {
     const { path: mountpoint = '', source = '', pool = '' } = device;
-    if (device['type'] !== 'disk' || mountpoint === '') return [];
+    if (device['type'] !== 'disk' || mountpoint === '' || isFalse(device['attached'])) return [];
     if (mountpoint === '/') return [{ source: undefined, mountpoint }];
     return pool === '' && source.startsWith('/') ? [{ source, mountpoint }] : [];
   });

@@ -30,6 +30,8 @@ export interface OperationSpec {
   readonly beforeCancel?: () => Promise<void>;
   /** Whether DELETE may abort `run`. */
   readonly cancellable?: boolean;
+  /** A daemon that stops does not cancel it, as it would a restart whose instance is half shut down. */
+  readonly outlastsDrain?: boolean;
   /** Takes a websocket that showed a secret. @throws Fault `forbidden` when the secret is none of ours. */
   readonly connect?: (secret: string, accept: () => Promise<WebSocket>) => Promise<void>;
   /** A secret that leaked must not open a shell: only who began the operation may connect, whatever secrets others know. */
@@ -107,6 +109,10 @@ export class Operation {
 
   get isConfidential(): boolean {
     return this.spec.isConfidential === true;
+  }
+
+  get outlastsDrain(): boolean {
+    return this.spec.outlastsDrain === true;
   }
 
   get isToldElsewhere(): boolean {

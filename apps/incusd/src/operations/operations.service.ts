@@ -113,7 +113,7 @@ export class OperationsService {
   /** Cancels what may be cancelled. Resolves when nothing runs any more, or when the time is up. */
   async drain(timeoutMs: number): Promise<void> {
     const running = [...this.operations.values()].filter((operation) => operation.isWork && !operation.isFinal);
-    for (const operation of running) if (operation.mayCancel) operation.cancel();
+    for (const operation of running) if (operation.mayCancel && !operation.outlastsDrain) operation.cancel();
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, timeoutMs);

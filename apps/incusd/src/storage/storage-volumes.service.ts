@@ -43,6 +43,9 @@ import { VolumeTurns } from './volume-turns.js';
 import { admitVolume } from '@incus/db/admission/admission.js';
 import { validateChanges } from '@incus/api/stored-values.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
+import { requireUsableDiskSize } from '@incus/api/usable-sizes.js';
+import { AttachedDisks } from './attached-disks.port.js';
+import { reconcileVolumeSize } from './disk-size-setting.js';
 
 /** What the ETag of a volume covers, in the contract's order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -61,6 +64,7 @@ export class StorageVolumesService {
     @Inject(VolumeNotes) private readonly notes: VolumeNotes,
     @Inject(BackupFiles) private readonly backups: BackupFiles,
     @ForeignObjects private readonly foreign: ForeignObjects,
+    @AttachedDisks private readonly attached: AttachedDisks,
   ) {}
 
   /** @param type Undefined: of every type. */
@@ -117,6 +121,7 @@ export class StorageVolumesService {
     const key = { pool, project, type: 'custom', name: post.name, nodeId, contentType } as const;
     const config = withPoolPresets(spec.config, 'custom', post.config, contentType);
     requireShortLists([config]);
+    if (contentType === 'block') requireUsableDiskSize('size', post.config['size']);
     const presets = withPoolPresets(spec.config, 'custom', {}, contentType);
     validateChanges(config, presets, (judged) => driver.validateVolume('custom', judged, post.name, contentType));
     await this.store.read((view) => {
@@ -164,8 +169,11 @@ export class StorageVolumesService {
       }
       if ((volume.config['size'] ?? '') !== (put.config['size'] ?? '')) {
         if (volume.type === 'custom' && volume.contentType === 'block') {
+          if (diskBytesOf(put.config) > diskBytesOf(volume.config) || !volume.config['size']) await this.attached.requireResizable(volume);
           // A disk keeps its new size, whatever happens afterwards.
           await driver.setSize(spec, { ...refOf(volume), config: { size: String(diskBytesOf(put.config)) } });
+          undo.add('record the new size', () => reconcileVolumeSize(this.store, { driver, spec }, volume));
+          for (const warning of await this.attached.announceSize(volume)) caller.warn?.(warning);
         } else {
           undo.add('restore the volume limit', () => driver.setSize(spec, { ...refOf(volume), config: volume.config }));
           await driver.setSize(spec, { ...refOf(volume), config: put.config });

@@ -42,6 +42,7 @@ import { admitArrivingVolume } from '@incus/db/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
 import { requireCountedSize } from './counted-size.js';
 import { validateChanges } from '@incus/api/stored-values.js';
+import { reconcileVolumeSize } from './disk-size-setting.js';
 
 /** What is copied: a volume, or one of its snapshots. */
 interface Source {
@@ -195,7 +196,8 @@ export class VolumeCopyService {
     await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
     await this.snapshots.prepareRefresh(caller, this.kind, found.volume, extra);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
-    if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return;
+    const reconcileSize = (): Promise<void> => reconcileVolumeSize(this.store, this.mounts.usable(target.pool), target);
+    if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return reconcileSize();
     for (const snapshot of missing)
       await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
     const { driver, spec } = this.mounts.usable(target.pool);
@@ -205,6 +207,7 @@ export class VolumeCopyService {
       await requireCountedSize(this.store, found.volume, driver.volumePath(spec, refOf(target)));
       await driver.finishRestore(spec, refOf(target));
     });
+    await reconcileSize();
   }
 
   /** Refreshes content and snapshots in one step. @returns false when the driver cannot */

@@ -1,7 +1,7 @@
 /** Custom volumes that the disk devices of instances name: they exist, suit the device, and a block volume has one user. */
 import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
 import { judgedInstances } from '../repositories/project-contents.repository.js';
 import { effectiveProject } from '../repositories/projects.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '../repositories/storage-volume-rows.js';
@@ -94,7 +94,10 @@ export function requireVolumes(view: View, changes: readonly Change<JudgedInstan
       const volume = volumes.of(after, disk);
       const former = before?.expandedDevices[name] ?? {};
       const isSame = before !== undefined && ['pool', 'source', 'path'].every((option) => former[option] === disk[option]);
-      if (isSame && volumes.of(before, former)?.id === volume?.id) continue;
+      const isDetached = isFalse(disk['attached']);
+      if (isSame && volumes.of(before, former)?.id === volume?.id && (isDetached || !isFalse(former['attached']))) continue;
+      // The volume of a detached disk may stay behind when the instance moves.
+      if (isDetached && volume === undefined && (isSame || before === undefined)) continue;
       try {
         if (volume === undefined) throw missing(volumes.nameIn(after, disk));
         requireSuitable(volume, after, disk);

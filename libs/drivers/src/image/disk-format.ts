@@ -1,4 +1,5 @@
 /** Recognises the file formats of virtual disks by their signatures. File names count for nothing. */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 
 /**
@@ -65,3 +66,17 @@ export async function readEnds(file: string): Promise<FileEnds> {
 
 /** As {@link diskFormatOf}. A guest can write any signature into its own raw disk: never choose QEMU's driver for such a file by this. */
 export const detectDiskFormat = async (file: string): Promise<DiskFormat | undefined> => diskFormatOf(await readEnds(file));
+
+/** As {@link detectDiskFormat}, for checks that cannot wait. It reads two sectors. */
+export function detectDiskFormatSync(file: string): DiskFormat | undefined {
+  const descriptor = openSync(file, 'r');
+  try {
+    const sectorAt = (position: number): Buffer => {
+      const sector = Buffer.alloc(SECTOR_BYTES);
+      return sector.subarray(0, readSync(descriptor, sector, 0, SECTOR_BYTES, position));
+    };
+    return diskFormatOf({ head: sectorAt(0), tail: sectorAt(Math.max(fstatSync(descriptor).size - SECTOR_BYTES, 0)) });
+  } finally {
+    closeSync(descriptor);
+  }
+}

@@ -17,6 +17,10 @@ export interface DiskSpec {
   readonly source: { readonly path: string } | { readonly made: 'agent' | 'cloud-init' };
   /** The root disk or the firmware's settings: QEMU locks it against other processes. Other disks may be attached several times. */
   readonly isOwn?: boolean;
+  /** A custom volume of a pool. */
+  readonly isVolume?: boolean;
+  /** World Wide Name, as `0x` and up to 16 hex digits. On `virtio-scsi` only. */
+  readonly wwn?: string;
   /** What the guest sees: a disk, or a drive with a disc in it. */
   readonly kind: 'disk' | 'cdrom';
   readonly readonly: boolean;

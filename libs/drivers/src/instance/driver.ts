@@ -8,6 +8,7 @@ import type { DiskLimits, DiskSpec } from './disk.js';
 import type { PciSpec, UsbSpec, VirtualFunctionSpec } from './host-device.js';
 import type { MadeSource } from './made-source.js';
 import type { ProxySpec } from './proxies/proxy.js';
+import type { DeviceMatch, DiskLoss, GuestProblem } from './guest-reports.js';
 
 export type InstanceType = 'container' | 'virtual-machine';
 
@@ -198,6 +199,8 @@ export interface InstanceHandle {
   readonly pid: number;
   /** It was found again, and does not answer: it can only be killed until it does. */
   readonly isUnresponsive?: true;
+  /** It was found again, and has stopped with an error. */
+  readonly isFailing?: true;
   /** Of a virtual machine that has just started: the host cannot virtualize. */
   readonly isEmulated?: boolean;
   /** A VM that has just started with Secure Boot has no keys enrolled. */
@@ -216,6 +219,9 @@ export interface DriverEvents {
   stopped(instance: { readonly key: string; readonly id: number }, target: StopTarget): void;
   /** A running instance does not respond or has stopped with an error, as when its storage is full or out of reach. Or it works again. */
   failing?(instance: { readonly key: string; readonly id: number }, isFailing: boolean): void;
+  /** The cause of a failure, also of one that the instance survives. Undefined: it is over. */
+  problem?(instance: { readonly key: string; readonly id: number }, problem: GuestProblem | undefined): void;
+  diskLost?(instance: { readonly key: string; readonly id: number }, loss: DiskLoss, concerns: DeviceMatch): void;
   /** Called at every stage of a virtual machine's start, if there is a scriptlet. */
   readonly atStage?: StageListener;
 }

@@ -31,6 +31,7 @@ import { compareSnapshots } from '../../volumes/snapshots/compare-snapshots.js';
 import { Snapshots } from '../../volumes/snapshots/snapshots.js';
 import { InstanceSnapshotKind } from '../snapshots/instance-snapshot-kind.js';
 import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
+import { DiskSizes } from '../disk-sizes.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {
@@ -52,6 +53,7 @@ export class InstanceRefresh {
     @Inject(Snapshots) private readonly shared: Snapshots,
     @Inject(InstanceSnapshotKind) private readonly kind: InstanceSnapshotKind,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
   ) {}
 
   /** As it is now. @throws Fault `invalid` when it runs */
@@ -116,5 +118,6 @@ export class InstanceRefresh {
     });
     await this.snapshots.finishRestore(volume);
     forget();
+    await this.sizes.reconcileRoot(instance.id, { overrides: true });
   }
 }

@@ -13,7 +13,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../instance-runtime.js';
-import { extraDisks, rootDisk } from '../instance-spec.js';
+import { attachedDisks, rootDisk } from '../instance-spec.js';
 import { runningSpec } from '../running-spec.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { configChanges, hostNaming, withHostNames, withSocketId } from '../volatile-keys.js';
@@ -47,7 +47,7 @@ export class LiveMoves {
     if (isHere) return;
     if (!isTrue(instance.expandedConfig['migration.stateful']))
       throw invalid('Live migration requires migration.stateful to be set to true. Use --stateless to stop, move and start the instance');
-    for (const [name, { source = '', pool = '' }] of extraDisks(instance.expandedDevices)) {
+    for (const [name, { source = '', pool = '' }] of attachedDisks(instance.expandedDevices)) {
       const isMade = source === 'agent:config' || source === 'cloud-init:config';
       if (!isMade && (pool === '' || !this.volumes.isShared({ pool })))
         throw invalid(`The instance cannot move while it runs: device "${name}" is on this member only`);

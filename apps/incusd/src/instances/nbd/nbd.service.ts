@@ -13,7 +13,7 @@ import type { NamedVolume } from '../../storage/volume-names.js';
 import { VolumeTurns } from '../../storage/volume-turns.js';
 import type { NbdLock } from '../../volumes/nbd-lock.js';
 import { type Activity, InstanceRuntime } from '../instance-runtime.js';
-import { extraDisks } from '../instance-spec.js';
+import { attachedDisks } from '../instance-spec.js';
 import { InstancesService } from '../instances.service.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { BlockVolumes, rootOf } from './block-volumes.js';
@@ -65,7 +65,7 @@ export class NbdService {
     return this.inTurn(found, (instance) => {
       if (!this.runtime.isRunning(instance.id)) throw invalid('Exporting all disks over NBD is only available on running instances');
       // Generated drives are no data of the guest, and that of the agent holds its key.
-      const extra = extraDisks(instance.expandedDevices).filter(([, { pool, source = '' }]) => pool || source.startsWith('/'));
+      const extra = attachedDisks(instance.expandedDevices).filter(([, { pool, source = '' }]) => pool || source.startsWith('/'));
       const exports = [rootOf(instance).device, ...extra.map(([device]) => device)].map((device) => ({ device, name: device }));
       const session = this.openSnapshot(instance, exports);
       this.joinable.set(instance.id, session);

@@ -37,6 +37,7 @@ import { withTrustedVolatile } from '../guarded-volatile.js';
 import { admit } from '../instance-admission.js';
 import { afterRestart } from '../failed-restart.js';
 import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
+import { DiskSizes } from '../disk-sizes.js';
 
 /**
  * Makes an instance what it was when a snapshot was taken: files, configuration, devices. The former files are kept
@@ -55,6 +56,7 @@ export class SnapshotRestoreService {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
     @ForeignObjects private readonly foreign: ForeignObjects,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
   ) {}
 
   /**
@@ -147,6 +149,7 @@ export class SnapshotRestoreService {
       });
     };
     await this.intents.run(volume, note, steps, () => this.volumes.finishRestore(volume));
+    await this.sizes.reconcileRoot(instance.id, { overrides: true });
     await this.changes.followPorts(instance, restored);
   }
 

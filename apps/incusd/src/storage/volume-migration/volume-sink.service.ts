@@ -47,6 +47,7 @@ import { transferOf, travelTypes } from './volume-travel.js';
 import { admitArrivingVolume } from '@incus/db/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
 import { requireCountedSize } from '../counted-size.js';
+import { reconcileVolumeSize } from '../disk-size-setting.js';
 
 type Arriving = Omit<NewStorageVolumeSnapshot, 'volumeId' | 'config' | 'description'>;
 
@@ -183,6 +184,7 @@ export class VolumeSinkService {
       });
     });
     await pool.driver.finishRestore(pool.spec, ref);
+    await reconcileVolumeSize(this.store, pool, volume);
   }
 
   private async agree(

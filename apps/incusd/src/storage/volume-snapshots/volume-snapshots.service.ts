@@ -32,6 +32,7 @@ import { isUsedByRunning } from '../volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from './volume-snapshot-render.js';
 import { requireCountedSize } from '../counted-size.js';
+import { reconcileVolumeSize } from '../disk-size-setting.js';
 
 interface Found {
   readonly volume: StorageVolumeRecord;
@@ -148,6 +149,7 @@ export class VolumeSnapshotsService {
         },
         () => driver.finishRestore(spec, ref),
       );
+      await reconcileVolumeSize(this.store, { driver, spec }, volume);
       await this.store.transaction(async (tx) => {
         const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));

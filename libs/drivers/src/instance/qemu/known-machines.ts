@@ -2,12 +2,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../host/detached.js';
-import type { InstanceSpec, StopTarget } from '../driver.js';
+import type { DriverEvents, InstanceSpec, StopTarget } from '../driver.js';
 import { readRunRecord } from '../run-record.js';
 import { endMachine, endProcess, endUnrecorded } from './machine-end.js';
 import { filesOf, type QemuPaths } from './machine-start.js';
 import { doesNotRespond } from './qmp-client.js';
-import { RunningMachine } from './running-machine.js';
+import { type MachineNews, RunningMachine } from './running-machine.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
@@ -17,7 +17,7 @@ const START_WAIT_MS = 120_000;
 /** Time for a QEMU that an earlier daemon started, in milliseconds. One whose storage is out of reach may be silent for hours. */
 const FOUND_WAIT_MS = 5_000;
 
-interface Listener {
+interface Listener extends Pick<DriverEvents, 'problem' | 'diskLost'> {
   reset(ref: Ref): void;
   failing(ref: Ref, isFailing: boolean): void;
   stopped(ref: Ref, target: StopTarget): void;
@@ -113,11 +113,14 @@ export class KnownMachines {
 
   private async adopt(ref: Ref, process: ProcessIdentity, waitMs: number): Promise<RunningMachine | undefined> {
     const { folder, consoleLog } = filesOf(this.paths, ref.key);
-    const news = {
+    const current = (): Ref => ({ key: ref.key, id: machine?.id ?? ref.id });
+    const news: MachineNews = {
       reset: () => this.tell.reset(ref),
-      failing: (isFailing: boolean) => this.tell.failing({ key: ref.key, id: machine?.id ?? ref.id }, isFailing),
+      failing: (isFailing) => this.tell.failing(current(), isFailing),
+      problem: (problem) => this.tell.problem?.(current(), problem),
+      diskLost: (loss, concerns) => this.tell.diskLost?.(current(), loss, concerns),
     };
-    const machine = await RunningMachine.connect(ref, process, { folder, consoleLog, waitMs }, news);
+    const machine: RunningMachine | undefined = await RunningMachine.connect(ref, process, { folder, consoleLog, waitMs }, news);
     this.unresponsive.delete(ref.key);
     if (machine === undefined) return undefined;
     this.machines.set(ref.key, machine);

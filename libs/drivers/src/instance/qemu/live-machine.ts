@@ -1,6 +1,6 @@
 import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { descriptorOf } from '../../host/peer-credentials.js';
 import type { DeviceChanges } from '../device-changes.js';
@@ -21,9 +21,17 @@ import { presentHardware } from './guest-hardware.js';
 import { fixedPortOf, type PcieAddress, portName } from './pcie-ports.js';
 import { functionDevice, usbDevice, usbId } from './qemu-hardware.js';
 import type { QmpClient } from './qmp-client.js';
+import { expectingRelease } from './lost-disks.js';
+import { refuseWrappedDisks } from './wrapped-disks.js';
 
 /** Time for a guest to let go of a device, in milliseconds. Linux takes up to six seconds; one without a system never does. */
 const UNPLUG_WAIT_MS = 60_000;
+
+/** The same for a disk, which a user waits for. A later release is noticed: see `LostDisks`. */
+const DISK_UNPLUG_WAIT_MS = 20_000;
+
+/** QEMU's refusals to resize a disk that is on nvme, read-only or used by a job. It has no error class for them. */
+const NOT_RESIZABLE = /permission conflict|read.only|is in use|is busy/i;
 
 /** Where QEMU keeps the devices that have names. */
 const PLUGGED = '/machine/peripheral';
@@ -34,6 +42,14 @@ const UNSAVABLE = 'child<vhost-user-vsock-pci>';
 interface BlockNode {
   readonly 'node-name'?: string;
   readonly image: { readonly 'virtual-size': number };
+}
+
+function nodeOf(nodes: readonly BlockNode[], device: string): BlockNode | undefined {
+  const name = nodeAmong(
+    nodes.map((node) => node['node-name']),
+    nodeName(device),
+  );
+  return nodes.find((node) => node['node-name'] === name);
 }
 
 /** Devices of a running guest. Files are opened here and handed over: QEMU has no rights to open them. */
@@ -64,7 +80,7 @@ export class LiveMachine {
   }
 
   async removeDisk({ device }: DiskSpec): Promise<void> {
-    await this.removeDevice(device);
+    await expectingRelease(this.monitor, deviceId(device), () => this.removeDevice(device, DISK_UNPLUG_WAIT_MS));
     await this.removeNode(device);
     if ((await this.children('/objects')).includes(ioThreadId(device))) await this.monitor.run('object-del', { id: ioThreadId(device) });
   }
@@ -73,17 +89,35 @@ export class LiveMachine {
     return limitDisk(this.monitor, disk);
   }
 
-  /** Tells the guest of disks that have grown. */
+  /** Tells the guest of disks that have grown. It sees the size of those that QEMU cannot resize at its next start. */
   async growDisks(disks: readonly DiskSpec[]): Promise<void> {
-    const nodes = await this.monitor.run<readonly BlockNode[]>('query-named-block-nodes', { flat: true });
-    const names = nodes.map((node) => node['node-name']);
+    const nodes = await this.blockNodes();
     for (const { device, kind, source } of disks) {
-      const name = nodeAmong(names, nodeName(device));
-      const node = nodes.find((one) => one['node-name'] === name);
+      const node = nodeOf(nodes, device);
       if (node === undefined || kind !== 'disk' || !('path' in source)) continue;
       const size = await bytesOfDisk(source.path);
-      if (size > node.image['virtual-size']) await this.monitor.run('block_resize', { 'node-name': name, size });
+      if (size > node.image['virtual-size']) await this.resize(node, size);
     }
+  }
+
+  /** QEMU checks its permissions also when the size stays the same. @returns False when it cannot resize the disk. */
+  async announceSize(device: string, path: string): Promise<boolean> {
+    const node = nodeOf(await this.blockNodes(), device);
+    return node === undefined || this.resize(node, Math.max(await bytesOfDisk(path), node.image['virtual-size']));
+  }
+
+  private async resize(node: BlockNode, size: number): Promise<boolean> {
+    try {
+      await this.monitor.run('block_resize', { 'node-name': node['node-name'], size });
+      return true;
+    } catch (error) {
+      if (NOT_RESIZABLE.test(messageOf(error))) return false;
+      throw error;
+    }
+  }
+
+  private blockNodes(): Promise<readonly BlockNode[]> {
+    return this.monitor.run('query-named-block-nodes', { flat: true });
   }
 
   /** For a NIC that is about to be added. A VM of the first release keeps to what members of that release can resume. */
@@ -214,11 +248,15 @@ export class LiveMachine {
   }
 
   /** Resolves when the guest has let go of it. @throws Fault when it does not */
-  private removeDevice(device: string): Promise<void> {
-    return this.unplug(deviceId(device), `The guest does not let go of device "${device}": unmount it there, or stop the instance first`);
+  private removeDevice(device: string, waitMs = UNPLUG_WAIT_MS): Promise<void> {
+    return this.unplug(
+      deviceId(device),
+      `The guest does not let go of device "${device}": unmount it there, or stop the instance first`,
+      waitMs,
+    );
   }
 
-  private async unplug(id: string, complaint: string): Promise<void> {
+  private async unplug(id: string, complaint: string, waitMs = UNPLUG_WAIT_MS): Promise<void> {
     if (!(await this.has(id))) return;
     let stopListening = (): void => undefined;
     const gone = new Promise<'gone'>((resolve) => {
@@ -226,7 +264,7 @@ export class LiveMachine {
         if (event === 'DEVICE_DELETED' && data['device'] === id) resolve('gone');
       });
     });
-    const timer = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), UNPLUG_WAIT_MS).unref());
+    const timer = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), waitMs).unref());
     const ended = this.monitor.closed.then(() => 'gone' as const);
     try {
       await this.monitor.run('device_del', { id });
@@ -256,7 +294,7 @@ export class LiveMachine {
 
   private async removeNode(device: string): Promise<void> {
     const name = nodeName(device);
-    const nodes = await this.monitor.run<readonly BlockNode[]>('query-named-block-nodes', { flat: true });
+    const nodes = await this.blockNodes();
     if (nodes.some((node) => node['node-name'] === name)) await this.monitor.run('blockdev-del', { 'node-name': name });
     await this.removeFile(name);
   }
@@ -292,13 +330,18 @@ export async function changeDisks(
   ready: (disk: DiskSpec) => Promise<ReadyDisk>,
   undo: Undo,
 ): Promise<void> {
+  refuseWrappedDisks(added);
   for (const disk of removed) {
-    undo.add(`attach ${disk.device} again`, async () => live.addDisk(await ready(disk)));
+    undo.add(`attach ${disk.device} again`, async () => {
+      // The guest has not released it.
+      if (!(await live.has(deviceId(disk.device)))) await live.addDisk(await ready(disk));
+    });
     await live.removeDisk(disk);
   }
   for (const disk of added) {
-    undo.add(`detach ${disk.device}`, () => live.removeDisk(disk));
+    // A failed attempt cleans up by itself.
     await live.addDisk(await ready(disk));
+    undo.add(`detach ${disk.device}`, () => live.removeDisk(disk));
   }
   for (const [before, after] of adjusted) {
     undo.add(`restore the limits of ${after.device}`, () => live.limitDisk(before));

@@ -1,9 +1,11 @@
 import { isFalse, isTrue } from '@incus/api/go-text.js';
 import { parseMemoryLimit } from '@incus/api/instance-limits.js';
 import { parseByteSize } from '@incus/api/units.js';
+import { VM_MEMORY_MIN } from '@incus/api/usable-sizes.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { InstanceSpec } from '../driver.js';
+import type { MemoryShortfall } from '../guest-reports.js';
 import type { QemuObject } from './guest-agents.js';
 import { placeOfModule } from './guest-nodes.js';
 import type { QemuHost } from './qemu-host.js';
@@ -92,9 +94,12 @@ export async function setMemory(
   spec: Pick<InstanceSpec, 'config'>,
   host: Pick<QemuHost, 'memoryBytes'>,
 ): Promise<void> {
+  requireEnoughMemory(spec, host);
   const bytes = memoryOf(spec, host);
   const { bootBytes, slots: { roomBytes, modules } = { roomBytes: 0, modules: [] } } = await presentMemory(monitor);
   const plugged = modules.reduce((sum, { size }) => sum + size, 0);
+  if (isTrue(spec.config['limits.memory.hugepages']) && bytes <= bootBytes - MIB)
+    throw invalid('A VM with limits.memory.hugepages cannot release memory while it runs: stop it first');
   if (bytes > bootBytes + plugged) {
     const most = Math.floor((bootBytes + (modules.length < MEMORY_SLOTS ? roomBytes : plugged)) / MIB);
     if (bytes > most * MIB)
@@ -102,6 +107,27 @@ export async function setMemory(
     await addModule(monitor, spec, modules.length, roundUp(bytes - bootBytes - plugged, blockBytesFor(bootBytes)));
   }
   await monitor.run('balloon', { value: bytes });
+}
+
+/** For percentages, which depend on the host, and for values that an earlier version stored. @throws Fault `invalid` */
+export function requireEnoughMemory(spec: Pick<InstanceSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes'>): void {
+  const bytes = memoryOf(spec, host);
+  if (bytes >= VM_MEMORY_MIN || hasRawMemory(spec)) return;
+  throw invalid(
+    `limits.memory "${spec.config['limits.memory']}" is ${bytes} bytes, and a VM needs at least ${VM_MEMORY_MIN / MIB}MiB. Set a size with a unit, such as 2GiB`,
+  );
+}
+
+/** As in Incus, a balloon within 1 % of its size has reached it. */
+export async function unreleasedMemory(
+  monitor: QmpClient,
+  spec: Pick<InstanceSpec, 'config'>,
+  host: Pick<QemuHost, 'memoryBytes'>,
+): Promise<MemoryShortfall | undefined> {
+  if (hasRawMemory(spec)) return undefined;
+  const wantedBytes = memoryOf(spec, host);
+  const { actual: actualBytes } = await monitor.look<{ readonly actual: number }>('query-balloon');
+  return actualBytes - wantedBytes > Math.max(wantedBytes / 100, 2 * MIB) ? { wantedBytes, actualBytes } : undefined;
 }
 
 async function addModule(monitor: QmpClient, spec: Pick<InstanceSpec, 'config'>, slot: number, size: number): Promise<void> {

@@ -2,7 +2,8 @@ import type { DiskLimits, DiskSpec } from '../disk.js';
 import type { QemuObject } from './guest-agents.js';
 import type { PcieAddress, PciePorts } from './pcie-ports.js';
 import type { ReadyDisk } from './ready-disk.js';
-import { deviceId, nodeName, serialOf } from './qemu-names.js';
+import { deviceId, nodeName, otherNode, serialOf } from './qemu-names.js';
+import type { DeviceMatch } from '../guest-reports.js';
 
 /** What holds the data of a disk. */
 export function diskNode({ spec, path, isBlockDevice, canBypassCache }: ReadyDisk): QemuObject {
@@ -32,13 +33,10 @@ export const isReadonly = ({ readonly, kind }: DiskSpec): boolean => readonly ||
 export const needsPort = ({ bus }: DiskSpec): boolean => bus === 'virtio-blk' || bus === 'nvme';
 
 /** What the guest sees. @param address For those that {@link needsPort}. */
-export function diskDevice(
-  { device, bus, kind, threads }: DiskSpec,
-  bootIndex: number | undefined,
-  address: PcieAddress | undefined,
-): QemuObject {
+export function diskDevice(disk: DiskSpec, bootIndex: number | undefined, address: PcieAddress | undefined): QemuObject {
+  const { device, bus, kind, threads, wwn } = disk;
   const id = deviceId(device);
-  const common = { id, drive: nodeName(device), ...(bootIndex === undefined ? {} : { bootindex: bootIndex }) };
+  const common = { id, drive: nodeName(device), ...errorPolicy(disk), ...(bootIndex === undefined ? {} : { bootindex: bootIndex }) };
   const serial = serialOf(device, bus);
   switch (bus) {
     case 'virtio-blk':
@@ -55,7 +53,16 @@ export function diskDevice(
       return { driver: 'usb-storage', ...common, serial, bus: 'qemu_usb.0', removable: kind === 'cdrom' };
     case 'virtio-scsi': {
       const driver = kind === 'cdrom' ? 'scsi-cd' : 'scsi-hd';
-      return { driver, ...common, serial, device_id: nodeName(device), bus: 'qemu_scsi.0', channel: 0, lun: 1 };
+      return {
+        driver,
+        ...common,
+        serial,
+        device_id: nodeName(device),
+        bus: 'qemu_scsi.0',
+        channel: 0,
+        lun: 1,
+        ...(wwn === undefined ? {} : { wwn }),
+      };
     }
   }
 }
@@ -76,3 +83,16 @@ export const isLimited = (limits: DiskLimits): boolean => Object.values(limits).
 
 export const portFor = (ports: PciePorts, disk: DiskSpec): PcieAddress | undefined =>
   needsPort(disk) ? ports.nextFor(disk.device) : undefined;
+
+/**
+ * By default QEMU pauses a guest only for ENOSPC, and a used-up quota damages the guest's file system. Disks of the host keep that
+ * default: their guest may run a RAID on them. QEMU's nvme has no such option, and passes every error on.
+ */
+const errorPolicy = (disk: DiskSpec): QemuObject =>
+  (disk.isOwn === true || disk.isVolume === true) && !isReadonly(disk) && disk.bus !== 'nvme' ? { werror: 'stop' } : {};
+
+/** @param ids Names of block nodes, and ids or paths of devices, as QEMU reports them. */
+export function diskMatch(ids: readonly unknown[]): DeviceMatch {
+  const parts = new Set(ids.flatMap((id) => (typeof id === 'string' ? id.split('/') : [])));
+  return (device) => [deviceId(device), nodeName(device), otherNode(nodeName(device))].some((name) => parts.has(name));
+}

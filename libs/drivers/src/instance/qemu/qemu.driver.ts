@@ -58,7 +58,7 @@ import { announceMachine, type ArrivingState, MEMORY, receiveState, sendState } 
 import { endMachine } from './machine-end.js';
 import { changeHardware, lockMemory } from './machine-hardware.js';
 import { MachineHelpers } from './machine-helpers.js';
-import { memoryOf, presentMemory } from './machine-memory.js';
+import { memoryOf, presentMemory, requireEnoughMemory, unreleasedMemory } from './machine-memory.js';
 import { MachineNics } from './machine-nics.js';
 import {
   FIRST_DESCRIPTOR,
@@ -90,6 +90,9 @@ import { cancelTransfer, openState, receiveMemory, type StateFile, writeThen } f
 import { takeScreenshot } from './screenshot.js';
 import { serveConfig, serveFolders } from './shared-folders.js';
 import { checkSavedSettings, noteSettings, refusePendingChanges } from './start-settings.js';
+import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
+import type { GuestWatching } from '../guest-watching.js';
+import { refuseWrappedDisks } from './wrapped-disks.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
@@ -106,7 +109,9 @@ const SECOND_PRESS_MS = 500;
  * 2. The end of a machine is the end of its process.
  * 3. A guest that reboots does so within its QEMU, unless something was changed that needs a new one.
  */
-export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping {
+export class QemuDriver
+  implements InstanceDriver, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping, GuestWatching
+{
   readonly type = 'virtual-machine';
   readonly nvram = nvramFile;
   readonly nbd: NbdAccess;
@@ -131,6 +136,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
     this.machines = new KnownMachines(paths, {
       reset: (ref) => this.agents?.disconnect(ref),
       failing: (ref, isFailing) => this.events?.failing?.(ref, isFailing),
+      problem: (ref, problem) => this.events?.problem?.(ref, problem),
+      diskLost: (ref, loss, concerns) => this.events?.diskLost?.(ref, loss, concerns),
       stopped: (ref, target) => this.events?.stopped(ref, target),
     });
     this.nbd = qemuNbdAccess(paths, this.machines);
@@ -153,6 +160,8 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
 
   async start(spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
     checkImageRequirements(spec);
+    refuseWrappedDisks(spec.disks ?? []);
+    requireEnoughMemory(spec, await this.usableHost(spec));
     return this.launch(spec, signal, undefined);
   }
 
@@ -250,6 +259,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       await settleDisks(machine.monitor, spec.volumePath);
     }
     await machine.monitor.run('cont');
+    await machine.lostDisks.catchUp();
     await keepArrivedTpm(spec);
     await this.nicsOf(spec).arrive();
     await rm(join(filesOf(this.paths, spec.key).folder, MOVING), { force: true });
@@ -303,6 +313,7 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
       await catchUpLimits(machine.monitor, spec, host, changedLimits);
       await stages.run('pre-start', machine.monitor, argv);
+      if (file !== undefined) await machine.lostDisks.catchUp();
       if (file !== undefined) await rm(file.path);
       await machine.monitor.run('cont');
       await stages.run('post-start', machine.monitor, argv);
@@ -364,7 +375,10 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
       const wasCopied = (await cancelTransfer(machine.monitor)) || status === 'postmigrate';
       if (wasCopied) await machine.monitor.run('cont');
     }
-    if (!UNFINISHED.has(status)) return { pid: machine.process.pid };
+    if (!UNFINISHED.has(status)) {
+      await Promise.all([machine.health.look(), machine.lostDisks.catchUp()]);
+      return { pid: machine.process.pid, ...(machine.health.isFailing ? { isFailing: true } : {}) };
+    }
     // Its daemon died while it started: the guest has not run a single instruction.
     machine.isSilent = true;
     await endMachine(machine);
@@ -406,6 +420,20 @@ export class QemuDriver implements InstanceDriver, GraphicalConsole, GuestConnec
   async unfreeze(spec: InstanceSpec): Promise<void> {
     if (await this.isMoving(spec)) throw new Fault('unavailable', 'The instance is being moved');
     await (await this.machines.require(spec)).monitor.run('cont');
+  }
+
+  async resumeHalted(spec: InstanceSpec): Promise<GuestProblem | undefined> {
+    if (await this.isMoving(spec)) throw new Fault('unavailable', 'The instance is being moved');
+    return (await this.machines.require(spec)).health.resume();
+  }
+
+  async unreleasedMemory(spec: InstanceSpec): Promise<MemoryShortfall | undefined> {
+    return unreleasedMemory((await this.machines.require(spec)).monitor, spec, await this.usableHost(spec));
+  }
+
+  async announceDiskSize(ref: Ref, device: string, path: string): Promise<boolean> {
+    const { monitor } = await this.machines.require(ref);
+    return !isExported(filesOf(this.paths, ref.key).folder) && new LiveMachine(monitor, false).announceSize(device, path);
   }
 
   async isFrozen(ref: Ref): Promise<boolean> {

@@ -3,6 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { sendWithDescriptor } from '../../host/peer-credentials.js';
+import { withNumericWwn } from './qemu-wwn.js';
 
 /** Something that QEMU tells without being asked, such as SHUTDOWN or DEVICE_DELETED. */
 export interface QmpEvent {
@@ -114,7 +115,7 @@ export class QmpClient {
     return new Promise<T>((resolve, reject) => {
       if (this.ended !== undefined) return reject(this.ended);
       const id = ++this.lastId;
-      send(`${JSON.stringify({ execute: command, arguments: args, id })}\n`);
+      send(`${withNumericWwn(JSON.stringify({ execute: command, arguments: args, id }))}\n`);
       this.questions.set(id, { command, resolve: (answer) => resolve(answer as T), reject });
     });
   }

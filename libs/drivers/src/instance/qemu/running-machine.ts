@@ -2,8 +2,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isRunning, type ProcessIdentity } from '../../host/detached.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import type { StopTarget } from '../driver.js';
-import { MachineHealth } from './machine-health.js';
-import { QmpClient, type QmpEvent, SILENCE } from './qmp-client.js';
+import type { DeviceMatch, DiskLoss } from '../guest-reports.js';
+import { LostDisks } from './lost-disks.js';
+import { type HealthNews, MachineHealth } from './machine-health.js';
+import { QmpClient, type QmpEvent } from './qmp-client.js';
 import { readAgentStatus } from './agent/agent-ports.js';
 import { SOCKETS } from './qemu-config.js';
 import { SerialConsole } from './serial-console.js';
@@ -28,9 +30,9 @@ export interface MachinePlace {
 }
 
 /** What a machine says of itself while it runs. */
-export interface MachineNews {
+export interface MachineNews extends HealthNews {
   reset(): void;
-  failing(isFailing: boolean): void;
+  diskLost(loss: DiskLoss, concerns: DeviceMatch): void;
 }
 
 /**
@@ -53,7 +55,8 @@ export class RunningMachine {
   private isAgentPlugged = false;
   private isNewArrival = false;
   private closed = false;
-  private readonly health: MachineHealth;
+  readonly health: MachineHealth;
+  readonly lostDisks: LostDisks;
   private settleEnded = (): void => undefined;
   /** Resolves when its process is gone. */
   readonly ended = new Promise<void>((resolve) => (this.settleEnded = resolve));
@@ -67,9 +70,10 @@ export class RunningMachine {
     private connection: Connections,
     private readonly news: MachineNews,
   ) {
-    this.health = new MachineHealth(
+    this.health = new MachineHealth(() => this.monitor, news);
+    this.lostDisks = new LostDisks(
       () => this.monitor,
-      (isFailing) => news.failing(isFailing),
+      (loss, concerns) => news.diskLost(loss, concerns),
     );
   }
 
@@ -145,6 +149,7 @@ export class RunningMachine {
   close(): void {
     this.closed = true;
     this.health.close();
+    this.lostDisks.close();
     this.monitor.close();
     this.console.close();
   }
@@ -161,6 +166,8 @@ export class RunningMachine {
       this.connection = next;
     }
     this.health.close();
+    if (this.isSilent) this.lostDisks.close();
+    this.lostDisks.reportOpenTrays();
     this.settleEnded();
   }
 
@@ -179,8 +186,11 @@ export class RunningMachine {
   }
 
   private hear({ event, data }: QmpEvent): void {
-    if (event === 'STOP' || event === 'RESUME' || event === SILENCE) void this.health.look();
+    this.health.hear({ event, data });
+    this.lostDisks.hear({ event, data });
     if (event !== 'RESET') return;
+    // The reset has closed the trays, and the firmware would boot from the ejected ISO.
+    if (this.lostDisks.reportOpenTrays()) this.needsNewProcess = true;
     this.news.reset();
     // What it said before that is over. Best effort: the health check reports a monitor that does not answer.
     void this.readAgentPort()
