@@ -125,7 +125,8 @@ const runningCopies = (bed: Bed): Promise<void> =>
 const withoutZeroing = (bed: Bed): Promise<void> =>
   withFiles(bed, async (files) => {
     const thinPool = `${groupOf(bed.pool)}/${thinPoolOf(bed.pool)}`;
-    said('lvchange', '--zero', 'n', '--discards', 'nopassdown', thinPool);
+    // One setting at a time: given both, lvchange applies them twice and fails.
+    for (const setting of ['--zero=n', '--discards=nopassdown']) said('lvchange', setting, thinPool);
     try {
       await make(bed, disk('deleted'), [{ at: 0, data: Buffer.alloc(BYTES, 'old') }]);
       await bed.removeVolume(disk('deleted'));
@@ -133,7 +134,7 @@ const withoutZeroing = (bed: Bed): Promise<void> =>
       await bed.driver.createVolumeFromCopy(bed.pool, disk('a'), { pool: files.pool, from: disk('a') }, never);
       await expectSparse(bed, disk('a'), 'copy');
     } finally {
-      said('lvchange', '--zero', 'y', '--discards', 'passdown', thinPool);
+      for (const setting of ['--zero=y', '--discards=passdown']) said('lvchange', setting, thinPool);
     }
   });
 

@@ -31,8 +31,12 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
   },
   'docs/live-migration.md': {
     setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
+      machine other; on other 'minimal_server; allow_vms'; incus remote add other $(on other 'serve_client one')
       incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
-    steps: [{ at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` }],
+    steps: [
+      { at: 'incus move web --target two', after: `incus list web -f csv -c sL | has RUNNING,two; ${booted('web')}` },
+      { at: 'incus move web other:', after: `incus list other:web -f csv -c s | has RUNNING; ${booted('other:web')}` },
+    ],
   },
   'docs/vm-cpus.md': {
     setup: 'minimal_server; allow_vms; form_cluster two; incus create web --empty --vm -d root,size=16MiB',

@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/config-map.js';
 import { isTrue } from '@incus/api/go-text.js';
-import { notImplemented } from '@incus/base/fault.js';
+import { Fault, notImplemented } from '@incus/base/fault.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 
@@ -18,4 +18,13 @@ export interface Destination {
 export function staysStateful({ stateful }: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
   if (stateful && INSTANCE_TYPES[type].sharesKernel) throw notImplemented('stateful snapshots (CRIU)');
   return stateful && !isTrue(projectConfig['restricted']);
+}
+
+/** The same rule for a live migration from a different server. @throws Fault `forbidden` */
+export function requireForeignMemory({ name, config }: { readonly name: string; readonly config: ConfigMap }): void {
+  if (isTrue(config['restricted']))
+    throw new Fault(
+      'forbidden',
+      `Restricted project "${name}" does not accept the memory of a VM from a different server. Use --stateless`,
+    );
 }

@@ -4,7 +4,7 @@ import { unreachable } from '@incus/base/invariant.js';
 import { isTrue } from '@incus/api/go-text.js';
 import { keysOfType } from '@incus/api/instance-config.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instance-state.js';
-import type { StopTarget } from '@incus/drivers/instance/driver.js';
+import type { InstanceHandle, InstanceSpec, StopTarget } from '@incus/drivers/instance/driver.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
@@ -57,6 +57,13 @@ const WITHOUT_KEYS =
 
 /** Why an instance ended, as far as we had a part in it; decides which event tells of it. */
 type StopCause = 'stop' | 'shutdown';
+
+interface StartOptions {
+  readonly action?: string;
+  readonly isStateful?: boolean;
+  /** Takes the place of the boot, for a VM that comes by live migration. */
+  readonly arrive?: (spec: InstanceSpec) => Promise<InstanceHandle>;
+}
 
 type RecordStop = (instance: InstanceRecord) => Promise<void>;
 
@@ -211,7 +218,7 @@ export class InstancePowerService {
     caller: Caller | undefined,
     given: InstanceRecord,
     signal: AbortSignal,
-    { action = 'instance-started', isStateful = false }: { readonly action?: string; readonly isStateful?: boolean } = {},
+    { action = 'instance-started', isStateful = false, arrive }: StartOptions = {},
   ): Promise<void> {
     await this.cleanups.get(given.id);
     if (this.specs.isShared(given)) await this.runtime.leaseRenewed(signal);
@@ -242,11 +249,11 @@ export class InstancePowerService {
     await followPorts(this.networks, undefined, instance);
     await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
     await this.templates.applyPending(instance, spec);
-    await this.snapshots.beforeStart(caller, instance, signal);
+    if (arrive === undefined) await this.snapshots.beforeStart(caller, instance, signal);
     if (!isStateful) await this.memory.drop(instance, spec);
-    const started = isStateful
-      ? this.memory.start(instance, spec, signal)
-      : driver.start(await this.cpus.withModel(instance, spec), signal);
+    const started =
+      arrive?.(spec) ??
+      (isStateful ? this.memory.start(instance, spec, signal) : driver.start(await this.cpus.withModel(instance, spec), signal));
     const handle = await started.catch(async (error: unknown) => {
       // A refusal says everything; the log is of an earlier start then.
       if (error instanceof Fault && error.kind !== 'internal') throw error;

@@ -62,6 +62,7 @@ import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
 import { MigrationSinkService } from './migration/migration-sink.service.js';
 import { MigrationSourceService } from './migration/migration-source.service.js';
 import { LiveConnections } from './migration/live-connections.js';
+import { ServerHandover } from './migration/server-handover.service.js';
 import { LiveMoves } from './migration/live-moves.service.js';
 import { MoveReception } from './migration/move-reception.service.js';
 import { MoveSettlement } from './migration/move-settlement.js';
@@ -147,6 +148,7 @@ import { LostDisksService } from './lost-disks.service.js';
     MigrationSourceService,
     LiveConnections,
     LiveMoves,
+    ServerHandover,
     MoveReception,
     MoveSettlement,
     InstancePlacement,

@@ -399,6 +399,7 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'container_syscall_filtering',
   'console_vga_type',
   'migration_stateful',
+  'migration_vm_live',
   'virtual-machines',
   'clustering_evacuation_live',
   'qemu_raw_conf',

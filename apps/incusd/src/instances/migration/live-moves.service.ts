@@ -7,13 +7,21 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { canMoveLive, type InstanceDriver, type InstanceSpec, type LiveConnect, type LiveMoving } from '@incus/drivers/instance/driver.js';
+import {
+  canMoveLive,
+  type InstanceDriver,
+  type InstanceHandle,
+  type InstanceSpec,
+  type LiveConnect,
+  type LiveMoving,
+  type LiveOrder,
+} from '@incus/drivers/instance/driver.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../instance-runtime.js';
-import { attachedDisks, rootDisk } from '../instance-spec.js';
+import { attachedDisks, driverRef, rootDisk } from '../instance-spec.js';
 import { runningSpec } from '../running-spec.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { configChanges, hostNaming, withHostNames, withSocketId } from '../volatile-keys.js';
@@ -45,27 +53,37 @@ export class LiveMoves {
     this.driverOf(instance);
     if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot move while it runs: resume it first');
     if (isHere) return;
-    if (!isTrue(instance.expandedConfig['migration.stateful']))
-      throw invalid('Live migration requires migration.stateful to be set to true. Use --stateless to stop, move and start the instance');
-    for (const [name, { source = '', pool = '' }] of attachedDisks(instance.expandedDevices)) {
-      const isMade = source === 'agent:config' || source === 'cloud-init:config';
-      if (!isMade && (pool === '' || !this.volumes.isShared({ pool })))
-        throw invalid(`The instance cannot move while it runs: device "${name}" is on this member only`);
-    }
+    requireMovable(instance, (pool) => this.volumes.isShared({ pool }));
+  }
+
+  /** As {@link check}, for a migration to a different server, which sees no pool of this one. */
+  checkForServer(instance: InstanceRecord): void {
+    this.check(instance, { isHere: true });
+    requireMovable(instance, () => false);
   }
 
   /** Sends memory and, unless the target sees it, the root disk. Resolves when the instance stands still at both ends. */
-  async send(
+  send(
     instance: InstanceRecord,
-    to: { readonly target: NodeRecord; readonly token: string; readonly isShared: boolean },
-    { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void },
+    { target, token, isShared }: { readonly target: NodeRecord; readonly token: string; readonly isShared: boolean },
+    order: Pick<LiveOrder, 'signal' | 'onProgress'>,
+  ): Promise<void> {
+    const dial: LiveConnect = async (name) =>
+      liveStream(await this.peers.webSocket(target, 'liveMoves', new URLSearchParams({ move: token, name })));
+    return this.sendOver(instance, dial, { ...order, isShared });
+  }
+
+  /** As {@link send}, over any connections. */
+  async sendOver(
+    instance: InstanceRecord,
+    dial: LiveConnect,
+    { isShared, signal, onProgress }: Pick<LiveOrder, 'signal' | 'onProgress'> & { readonly isShared: boolean },
   ): Promise<void> {
     const driver = this.driverOf(instance);
-    const spec = await this.movableSpec(instance, driver);
+    const spec = await this.movableSpec(instance);
     const open: Duplex[] = [];
     const connect: LiveConnect = async (name) => {
-      const query = new URLSearchParams({ move: to.token, name });
-      const stream = liveStream(await this.peers.webSocket(to.target, 'liveMoves', query));
+      const stream = await dial(name);
       open.push(stream);
       if (signal.aborted) stream.destroy();
       return stream;
@@ -75,7 +93,7 @@ export class LiveMoves {
     };
     signal.addEventListener('abort', lose, { once: true });
     try {
-      const disks = to.isShared ? [] : [rootDisk(instance.expandedDevices)[0]];
+      const disks = isShared ? [] : [rootDisk(instance.expandedDevices)[0]];
       await driver.sendLive(spec, connect, { disks, signal, onProgress });
       // What is on its way arrives before the end.
       for (const stream of open) stream.end();
@@ -105,20 +123,41 @@ export class LiveMoves {
 
   /** The other end. The volume is here, and the connections are expected. */
   async receive(instance: InstanceRecord, volume: InstanceVolume, accept: LiveConnect, signal: AbortSignal): Promise<LiveArrival> {
-    const driver = this.driverOf(instance);
     const { leaseEpoch } = this.runtime;
     const here = this.asHere(instance, volume);
     const spec = await this.specs.complete(here, leaseEpoch);
-    await driver.receiveLive(spec, accept, signal);
+    const resume = await this.load(instance, spec, accept, signal);
     return {
       changes: configChanges(instance.config, here.config),
       begin: async () => {
-        const handle = await driver.goOnHere(spec);
-        if (handle === undefined) throw new Fault('internal', 'The instance ended as it arrived');
+        const handle = await resume();
         this.runtime.arrive(instance.id);
         this.runtime.started(instance.id, handle, Date.now(), spec);
       },
     };
+  }
+
+  /** Starts the VM with the disk and the memory of the other end, and leaves it paused. @returns How to resume it. */
+  async load(
+    instance: InstanceRecord,
+    spec: InstanceSpec,
+    accept: LiveConnect,
+    signal: AbortSignal,
+  ): Promise<() => Promise<InstanceHandle>> {
+    const driver = this.driverOf(instance);
+    refuseObstacle(driver, spec);
+    await driver.receiveLive(spec, accept, signal);
+    return async () => {
+      const handle = await driver.goOnHere(spec);
+      if (handle === undefined) throw new Fault('internal', 'The instance ended as it arrived');
+      return handle;
+    };
+  }
+
+  /** Ends the QEMU of a VM that belongs to the other end. Safe to repeat. */
+  async end(instance: InstanceRecord): Promise<void> {
+    await this.driverOf(instance).endHere(driverRef(instance));
+    if (this.runtime.isRunning(instance.id)) this.runtime.stopped(instance.id);
   }
 
   /** Resolves when the rows that this member has say that the instance is here, which may be before the source says so. */
@@ -146,10 +185,9 @@ export class LiveMoves {
   }
 
   /** @throws Fault `invalid` when something of it cannot go along */
-  private async movableSpec(instance: InstanceRecord, driver: LiveMoving): Promise<InstanceSpec> {
+  async movableSpec(instance: InstanceRecord): Promise<InstanceSpec> {
     const spec = await runningSpec(this.runtime, this.specs, instance);
-    const obstacle = driver.liveObstacle(spec);
-    if (obstacle !== undefined) throw invalid(`The instance cannot move while it runs: ${obstacle}`);
+    refuseObstacle(this.driverOf(instance), spec);
     return spec;
   }
 
@@ -157,5 +195,24 @@ export class LiveMoves {
     const driver = this.runtime.driver(type);
     if (canMoveLive(driver)) return driver;
     throw type === 'container' ? liveMigration() : notImplemented(`live migration of instances of type ${type}`);
+  }
+}
+
+function refuseObstacle(driver: LiveMoving, spec: InstanceSpec): void {
+  const obstacle = driver.liveObstacle(spec);
+  if (obstacle !== undefined) throw invalid(`The instance cannot move while it runs: ${obstacle}`);
+}
+
+/** @param isShared Whether both ends see a pool. @throws Fault `invalid` for settings that block live migration */
+export function requireMovable(
+  { expandedConfig, expandedDevices }: Pick<InstanceRecord, 'expandedConfig' | 'expandedDevices'>,
+  isShared: (pool: string) => boolean,
+): void {
+  if (!isTrue(expandedConfig['migration.stateful']))
+    throw invalid('Live migration requires migration.stateful to be set to true. Use --stateless to stop, move and start the instance');
+  for (const [name, { source = '', pool = '' }] of attachedDisks(expandedDevices)) {
+    const isMade = source === 'agent:config' || source === 'cloud-init:config';
+    if (!isMade && (pool === '' || !isShared(pool)))
+      throw invalid(`The instance cannot move while it runs: device "${name}" is on this member only`);
   }
 }

@@ -71,6 +71,8 @@ export class MemberCopies {
         ...post.source,
         type: 'migration',
         mode: 'pull',
+        // As on one member, a running VM is copied without its memory.
+        ...(instance.type === 'virtual-machine' ? { live: false } : {}),
         operation: `https://${node.address}/1.0/operations/${begun.id}`,
         secrets,
         certificate: this.certificate.certificate,

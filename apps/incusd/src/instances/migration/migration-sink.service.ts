@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notImplemented } from '@incus/base/fault.js';
+import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instance.js';
 import { instanceNameError, requireName } from '@incus/api/names.js';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
@@ -10,7 +10,7 @@ import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/st
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { CRIU_NONE, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { TransferScope, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { TransferScope } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandInstanceRefresh, demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -23,6 +23,7 @@ import { StoreOf } from '../../store.port.js';
 import { ConfigChecks, type Known } from '../config-checks.js';
 import { InstancePlaces } from '../instance-places.js';
 import { IdMaps } from '../id-maps.js';
+import { requireForeignMemory } from '../arriving-memory.js';
 import { eventOf } from '../instance-events.js';
 import { InstancePowerService } from '../instance-power.service.js';
 import { InstanceRuntime } from '../instance-runtime.js';
@@ -34,20 +35,27 @@ import { snapshotEvent } from '../snapshots/snapshot-render.js';
 import { SpecBuilder } from '../spec-builder.js';
 import { type ArrivingSnapshot, InstanceRefresh } from './instance-refresh.service.js';
 import { liveMigration } from './live-migration.js';
+import { requireMovable } from './live-moves.service.js';
+import { checkLiveOffer, liveFields } from './live-offer.js';
+import { ServerHandover } from './server-handover.service.js';
 import type { MigrationIndex } from '../../volumes/migration/migration-index.js';
 import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
 import { type ArrivalSpec, Migrations } from '../../volumes/migration/migrations.js';
-import { acceptOffer } from '../../volumes/migration/negotiation.js';
-import { arrivingSnapshots, planSink, type SinkPlan } from './sink-plan.js';
+import { acceptOffer, type AgreedTransfer } from '../../volumes/migration/negotiation.js';
+import { arrivingSnapshots, planSink, type SinkPlan, withoutTemplates } from './sink-plan.js';
 import { progressOn } from '../../volumes/migration/transfer-progress.js';
 import { requireSnapshotsAllowed, requireVolumeOptions } from '@incus/db/admission/project-rules.js';
 
 /** What is agreed with the source before anything comes. */
-interface Agreement {
-  readonly type: TransferType;
+interface Agreement extends AgreedTransfer {
   readonly snapshots: readonly Omit<NewInstanceSnapshot, 'instanceId'>[];
   readonly twice: boolean;
-  readonly index: MigrationIndex;
+}
+
+interface Offered {
+  readonly peer: MigrationLink;
+  readonly offer: MigrationHeader;
+  readonly isLive: boolean;
 }
 
 /** The target of a migration from another server, ours or a stock one: `POST /1.0/instances` with a source of type `migration`. */
@@ -64,6 +72,7 @@ export class MigrationSinkService {
     @Inject(InstanceRefresh) private readonly refreshing: InstanceRefresh,
     @Inject(PendingNames) private readonly names: PendingNames,
     @Inject(Migrations) private readonly migrations: Migrations,
+    @Inject(ServerHandover) private readonly handover: ServerHandover,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
     @NicAttachments private readonly networks: NicAttachments,
@@ -79,18 +88,21 @@ export class MigrationSinkService {
     const { mode = '' } = post.source;
     if (mode !== 'pull' && mode !== 'push') throw new Fault('not-implemented', `Mode "${mode}" not implemented`);
     const dialled = mode === 'pull' ? dialledOperation(post.source) : undefined;
-    if (post.source.live === true) throw liveMigration();
+    const isLive = post.source.live === true;
+    if (isLive && post.type !== 'virtual-machine') throw liveMigration();
     const name = post.name === '' ? this.names.free(caller.project) : post.name;
     requireName(instanceNameError, name);
     await this.checks.raw(post, known);
     const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
     if (existing !== undefined) demandInstanceRefresh(caller, name);
+    if (existing !== undefined && isLive) throw invalid(`Live migration cannot refresh the existing VM "${name}". Use --stateless`);
     const take = existing === undefined ? await this.creation(caller, post, name, known) : this.refresh(caller, post, existing);
     return this.migrations.receive(caller, {
       description: 'Creating instance',
       project: caller.project,
       resources: { instances: [link(caller.project, 'instances', name)] },
       dialled,
+      isLive,
       failure: 'Error transferring instance data: Failed migration on target',
       ...take,
     });
@@ -104,25 +116,45 @@ export class MigrationSinkService {
     const plan = await this.store.read((view) => planSink(view, post, given));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, plan.instance));
     this.volumes.checkPool(plan.volume.pool);
+    const mayBeLive = post.source.live === true;
+    if (mayBeLive) {
+      if (this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
+      requireForeignMemory(this.store.readNow((view) => getProject(view, caller.project)));
+      requireMovable(plan.nics, () => false);
+    }
+    let isLive = false;
     return {
       over: this.names.reserve(plan.volume.project, name),
-      receive: (peer, operation, signal) => this.receiveNew(caller, plan, peer, operation, signal),
+      receive: async (peer, operation, signal) => {
+        const offer = await peer.receiveHeader();
+        isLive = checkLiveOffer(peer, offer, mayBeLive ? plan.nics : undefined);
+        const create = (): Promise<Agreement> =>
+          this.receiveNew(caller, isLive ? withoutTemplates(plan) : plan, { peer, offer, isLive }, operation, signal);
+        await (isLive ? this.handover.receive(caller, plan, peer, create, signal) : create());
+      },
       after: async (signal) => {
-        if (!post.start) return;
+        if (!post.start || isLive) return;
         const record = await this.store.read((view) => getInstance(view, plan.volume.project, name));
         await this.power.apply(caller, record, { action: 'start', timeout: -1, force: false, stateful: false }, signal);
       },
     };
   }
 
-  private async receiveNew(caller: Caller, plan: SinkPlan, peer: MigrationLink, operation: Operation, signal: AbortSignal): Promise<void> {
+  private async receiveNew(
+    caller: Caller,
+    plan: SinkPlan,
+    { peer, offer, isLive }: Offered,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<Agreement> {
     const { volume, instance } = plan;
     if (await this.transfers.exists(volume)) throw new Fault('internal', 'Volume already exists on storage but not in database');
-    const offer = await peer.receiveHeader();
     const snapshots = this.snapshotsIn(offer, volume);
     this.store.readNow((view) => requireSnapshotsAllowed(view, volume.project, snapshots.length));
     await this.judge(instance.project.name, instance, snapshots);
-    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: false, withSnapshots: snapshots.length > 0 });
+    const live = isLive ? liveFields(plan.nics) : {};
+    const agreed = await this.agree(peer, offer, volume, { snapshots, refresh: false, withSnapshots: snapshots.length > 0 }, live);
+    if (isLive) peer.watch();
     const names = snapshots.map((snapshot) => snapshot.name);
     await this.places.creation(volume, async (undo) => {
       const order = { channel: peer.fs, type: agreed.type, snapshots: names, refresh: false, twice: agreed.twice, signal };
@@ -153,6 +185,7 @@ export class MigrationSinkService {
         for (const name of names) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
       });
     });
+    return agreed;
   }
 
   /** An instance of that name gets the files and snapshots; what it is otherwise it stays. */
@@ -176,6 +209,7 @@ export class MigrationSinkService {
     const instance = this.refreshing.target(id);
     const volume = this.specs.volumeOf(instance);
     const offer = await peer.receiveHeader();
+    checkLiveOffer(peer, offer, undefined);
     const offered = this.snapshotsIn(offer, volume);
     await this.judge(instance.project, instance, offered);
     const excludeOlder = post.source.refresh_exclude_older === true;
@@ -219,18 +253,20 @@ export class MigrationSinkService {
     offer: MigrationHeader,
     volume: InstanceVolume,
     wanted: Pick<Agreement, 'snapshots'> & TransferScope,
+    live: Pick<MigrationHeader, 'criu' | 'liveHardware'> = {},
   ): Promise<Agreement> {
     if (offer.isShifted) throw notImplemented('migration of containers whose files have shifted owners');
     const { refresh, snapshots } = wanted;
     const runs = offer.criu === CRIU_NONE;
-    const { type, index } = await acceptOffer(peer, offer, {
+    const agreed = await acceptOffer(peer, offer, {
       types: await this.transfers.typesFor(volume, wanted),
       snapshots: snapshots.map(({ name }) => name),
       refresh,
       criu: runs ? CRIU_NONE : undefined,
       predump: false,
+      ...live,
     });
-    return { type, snapshots, twice: runs && type.method === 'rsync', index };
+    return { ...agreed, snapshots, twice: runs && agreed.type.method === 'rsync' };
   }
 
   /** Of a snapshot's volume; where nothing is said, what is said of the volume itself. */

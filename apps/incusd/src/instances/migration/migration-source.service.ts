@@ -22,10 +22,12 @@ import { InstanceRuntime } from '../instance-runtime.js';
 import { InstancesService } from '../instances.service.js';
 import { RunningCopies } from '../snapshots/running-copies.js';
 import { SpecBuilder } from '../spec-builder.js';
-import { liveMigration } from './live-migration.js';
+import { LiveMoves } from './live-moves.service.js';
+import { checkLiveAnswer, liveFields } from './live-offer.js';
+import { ServerHandover } from './server-handover.service.js';
 import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
 import { Migrations } from '../../volumes/migration/migrations.js';
-import { offerVolume } from '../../volumes/migration/negotiation.js';
+import { type Offer, offerVolume } from '../../volumes/migration/negotiation.js';
 import { progressOn } from '../../volumes/migration/transfer-progress.js';
 
 export interface SentInstance {
@@ -52,6 +54,8 @@ export class MigrationSourceService {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @Inject(ServerHandover) private readonly handover: ServerHandover,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
     @Inject(Migrations) private readonly migrations: Migrations,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -61,7 +65,8 @@ export class MigrationSourceService {
   begin(caller: Caller, sent: SentInstance, wish: SourceWish): Operation {
     const { instance, snapshot } = sent;
     demandInstanceFiles(caller, instance.project, instance.name);
-    if (wish.live && snapshot === undefined && this.runtime.isRunning(instance.id)) throw liveMigration();
+    const isLive = wish.live && snapshot === undefined && this.runtime.isRunning(instance.id);
+    if (isLive) this.live.checkForServer(instance);
     this.transfers.types(this.specs.volumeOf(instance));
     const names = snapshot === undefined ? ['instances', instance.name] : ['instances', instance.name, 'snapshots', snapshot.name];
     return this.migrations.send(caller, {
@@ -69,9 +74,60 @@ export class MigrationSourceService {
       project: instance.project,
       resources: { instances: [link(instance.project, ...names)] },
       dialled: wish.target === undefined ? undefined : dialledOperation(wish.target),
+      isLive,
       send: (peer, running, signal) =>
-        this.runtime.exclusive(instance.id, 'snapshot', () => this.send(caller, this.current(sent), wish, peer, running, signal)),
+        this.runtime.exclusive(instance.id, isLive ? 'move' : 'snapshot', () =>
+          isLive
+            ? this.sendLive(this.current(sent), wish, peer, running, signal)
+            : this.send(caller, this.current(sent), wish, peer, running, signal),
+        ),
     });
+  }
+
+  /** Must be called inside the instance's turn. Snapshots and files go first, then QEMU sends disk and memory. */
+  private async sendLive(
+    sent: SentInstance,
+    wish: SourceWish,
+    peer: MigrationLink,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { instance } = sent;
+    this.runtime.requireHandle(instance.id);
+    this.live.checkForServer(instance);
+    await this.live.movableSpec(instance);
+    const volume = this.specs.volumeOf(instance);
+    const { type, snapshots, outcome } = await offerVolume(peer, {
+      ...(await this.offerOf(sent, wish)),
+      ...liveFields(instance),
+      types: this.transfers.types(volume).filter(({ method }) => method === 'disk'),
+      check: checkLiveAnswer,
+    });
+    peer.watch();
+    const order = { signal, onProgress: progressOn(operation, instance.name) };
+    try {
+      const how = { channel: peer.fs, type, snapshots, refresh: false, allowInconsistent: true, isDiskLater: true };
+      await this.transfers.send(volume, undefined, { ...order, ...how });
+      await this.handover.send(instance, peer, outcome, order);
+    } catch (error) {
+      // An internal error here is mostly a connection that the target has closed.
+      if (error instanceof Fault && error.kind !== 'internal') throw error;
+      throw (await toldWithin(outcome, LIVE_REASON_MS)) ?? error;
+    }
+  }
+
+  private async offerOf(sent: SentInstance, wish: SourceWish): Promise<Offer> {
+    const { instance, snapshot } = sent;
+    const volume = this.specs.volumeOf(instance);
+    const withSnapshots = snapshot === undefined && !wish.instanceOnly;
+    const snapshots = withSnapshots ? this.store.readNow((view) => listInstanceSnapshots(view, instance.id)) : [];
+    return {
+      types: await this.transfers.typesFor(volume, { refresh: false, withSnapshots: snapshots.length > 0 }),
+      volumeSize: await this.transfers.diskBytes(volume, snapshot?.name),
+      predump: false,
+      snapshots: await Promise.all(snapshots.map((one) => this.sized(volume, migrated(instance, one)))),
+      index: (isWanted) => this.describe(sent, isWanted),
+    };
   }
 
   /** Must be called inside the instance's turn. */
@@ -86,16 +142,9 @@ export class MigrationSourceService {
     const { instance, snapshot } = sent;
     const volume = this.specs.volumeOf(instance);
     const withSnapshots = snapshot === undefined && !wish.instanceOnly;
-    const snapshots = withSnapshots ? this.store.readNow((view) => listInstanceSnapshots(view, instance.id)) : [];
     const runs = snapshot === undefined && this.runtime.isRunning(instance.id);
-    const { type, refresh, answer, outcome, ...accepted } = await offerVolume(peer, {
-      types: await this.transfers.typesFor(volume, { refresh: false, withSnapshots: snapshots.length > 0 }),
-      volumeSize: await this.transfers.diskBytes(volume, snapshot?.name),
-      criu: runs ? CRIU_NONE : undefined,
-      predump: false,
-      snapshots: await Promise.all(snapshots.map((one) => this.sized(volume, migrated(instance, one)))),
-      index: (isWanted) => this.describe(sent, isWanted),
-    });
+    const offer = { ...(await this.offerOf(sent, wish)), criu: runs ? CRIU_NONE : undefined };
+    const { type, refresh, answer, outcome, ...accepted } = await offerVolume(peer, offer);
     const order = {
       channel: peer.fs,
       type,
@@ -158,6 +207,8 @@ export class MigrationSourceService {
 
 /** A target that fails says so at once. */
 const REASON_MS = 2_000;
+/** The target of a live migration deletes its instance first. */
+const LIVE_REASON_MS = 10_000;
 
 /** What a promise fails with, if it does in time. */
 async function toldWithin(promise: Promise<unknown>, timeoutMs: number): Promise<Fault | undefined> {

@@ -17,6 +17,9 @@ import { SpecBuilder } from '../spec-builder.js';
 /** Pause between two tries while the cluster cannot decide. */
 const RETRY_MS = 5_000;
 
+/** Begins the token of a live migration between servers while the VM belongs to the other server. */
+export const NOT_OURS = 'not-ours:';
+
 /** One end of a move: the volume here, and which move it is. */
 export interface MoveEnd {
   readonly volume: InstanceVolume;
@@ -37,6 +40,8 @@ export class MoveSettlement {
   private readonly underway = new Set<string>();
   private readonly timers = new Set<NodeJS.Timeout>();
   private isStopped = false;
+  /** Settles an end whose token begins with {@link NOT_OURS}: the rows cannot decide that one. Set by `ServerHandover`. */
+  giveUp: (end: MoveEnd) => Promise<void> = () => Promise.reject(new Error('Live migration between servers is not set up'));
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -53,6 +58,13 @@ export class MoveSettlement {
   note({ volume, kind, token }: MoveEnd): void {
     this.underway.add(token);
     this.local.noteVolumeIntent(volume, { kind, value: token });
+  }
+
+  /** Changes the token of a noted end, in one write. */
+  replace(end: MoveEnd, token: string): MoveEnd {
+    this.note({ ...end, token });
+    if (token !== end.token) this.underway.delete(end.token);
+    return { ...end, token };
   }
 
   /** @returns Whether the volume belongs here. @throws Fault `unavailable` while nobody can tell; it is tried again then, until it is done. */
@@ -95,6 +107,11 @@ export class MoveSettlement {
   }
 
   private async settleNow({ volume, kind, token }: MoveEnd): Promise<boolean> {
+    if (token.startsWith(NOT_OURS)) {
+      await this.giveUp({ volume, kind, token });
+      this.local.clearVolumeIntent(volume, { kind });
+      return kind === 'departure';
+    }
     const { belongsHere, isElsewhere, isHere } = await this.store.transaction(async (tx) => {
       callOffMove(tx, token);
       const instance = findInstance(tx, volume.project, volume.name);

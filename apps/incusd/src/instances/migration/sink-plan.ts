@@ -95,6 +95,12 @@ export function planSink(
   };
 }
 
+/** For a VM that arrives running: its agent would reboot it after it has applied the templates of cloud-init. */
+export function withoutTemplates(plan: SinkPlan): SinkPlan {
+  const { 'volatile.apply_template': _trigger, ...config } = plan.instance.config;
+  return { ...plan, instance: { ...plan.instance, config } };
+}
+
 /** One pool is no choice. Without a root disk of its own or its profiles' an instance gets one there. */
 function withRoot(devices: DevicesMap, expanded: DevicesMap, pools: readonly string[]): DevicesMap {
   const root = Object.entries(devices).find(([, device]) => device['type'] === 'disk' && device['path'] === '/');

@@ -7,31 +7,40 @@ import {
   decodeHeader,
   encodeControl,
   encodeHeader,
+  type MigrationControl,
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { SecretSockets } from '../../operations/secret-sockets.js';
 import { WebSocketChannel } from './websocket-channel.js';
 
 /** The connections of a migration, by the contract's names. */
-export type LinkName = 'control' | 'fs';
+export type LinkName = 'control' | 'fs' | typeof STATE_LINK;
 export const LINK_NAMES: readonly LinkName[] = ['control', 'fs'];
+/** Only in a live migration: it carries the memory. */
+export const STATE_LINK = 'criu';
 
 const CONNECT_MS = 30_000;
 const HANDSHAKE_MS = 5_000;
 /** A header with some hundred snapshots has about as many kilobytes. */
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 const MESSAGES_WAITING_MAX = 16;
+const HEARTBEAT_MS = 5_000;
+const SILENCE_MS = 30_000;
 
-/** Both connections to the other side of a migration. */
+/** The connections to the other side of a migration. */
 export class MigrationLink {
   readonly fs: WebSocketChannel;
   private readonly messages: Buffer[] = [];
   private waiting: { resolve: (message: Buffer) => void; reject: (reason: Fault) => void } | undefined;
   private over: Fault | undefined;
+  private stateSocket: WebSocket | undefined;
+  private heartbeat: NodeJS.Timeout | undefined;
+  private silence: NodeJS.Timeout | undefined;
 
   private constructor(
     private readonly control: WebSocket,
     fs: WebSocket,
+    private readonly openState: () => Promise<WebSocket>,
   ) {
     this.fs = new WebSocketChannel(fs);
     control.on('message', (data: RawData, isBinary: boolean) => this.arrived(data as Buffer, isBinary));
@@ -41,20 +50,48 @@ export class MigrationLink {
 
   /** For the side that is dialled. @throws Fault when nobody connects in time */
   static async accept(sockets: SecretSockets<LinkName>, signal: AbortSignal): Promise<MigrationLink> {
-    await sockets.wait(LINK_NAMES, signal, CONNECT_MS);
-    const [control, fs] = LINK_NAMES.map((name) => sockets.get(name));
-    if (control === undefined || fs === undefined) throw new Fault('internal', 'Timed out waiting for websockets to connect');
-    return new MigrationLink(control, fs);
+    const accepted = async (name: LinkName): Promise<WebSocket> => {
+      await sockets.wait([name], signal, CONNECT_MS);
+      const socket = sockets.get(name);
+      if (socket === undefined) throw new Fault('internal', 'Timed out waiting for websockets to connect');
+      return socket;
+    };
+    const [control, fs] = await Promise.all([accepted('control'), accepted('fs')]);
+    return new MigrationLink(control, fs, () => accepted(STATE_LINK));
   }
 
   static async dial(other: DialledOperation): Promise<MigrationLink> {
     const control = await dial(other, 'control');
     try {
-      return new MigrationLink(control, await dial(other, 'fs'));
+      return new MigrationLink(control, await dial(other, 'fs'), () => dial(other, STATE_LINK));
     } catch (error) {
       control.terminate();
       throw error;
     }
+  }
+
+  /** The connection for the memory, once. Stock servers open it only after the headers. */
+  async state(): Promise<WebSocket> {
+    this.stateSocket = await this.openState();
+    if (this.over !== undefined) this.stateSocket.terminate();
+    this.requireOpen();
+    return this.stateSocket;
+  }
+
+  /**
+   * From now on both sides send empty messages, and the link ends when none comes: a guest waits for its writes to reach the target.
+   * Only between our own servers. Pings would not do, because a client that relays answers them itself.
+   */
+  watch(): void {
+    this.requireOpen();
+    const lost = new Fault('unavailable', `The other server has not responded for ${SILENCE_MS / 1000} seconds`);
+    this.heartbeat = setInterval(() => this.control.send(Buffer.alloc(0)), HEARTBEAT_MS).unref();
+    this.silence = setTimeout(() => this.abort(lost), SILENCE_MS).unref();
+  }
+
+  /** @throws Fault when the link has ended */
+  requireOpen(): void {
+    if (this.over !== undefined) throw this.over;
   }
 
   sendHeader(header: MigrationHeader): void {
@@ -72,9 +109,14 @@ export class MigrationLink {
     return header;
   }
 
+  /** The other side's next report. @throws Fault only when the link ends before */
+  async report(): Promise<MigrationControl> {
+    return decodeControl(await this.next());
+  }
+
   /** Resolves when the other side says that it is done. @throws Fault with what it says instead, or when it goes */
   async success(): Promise<void> {
-    const { success, message } = decodeControl(await this.next());
+    const { success, message } = await this.report();
     if (!success) throw new Fault('internal', message === '' ? 'The other side of the migration failed' : message);
   }
 
@@ -83,7 +125,14 @@ export class MigrationLink {
     this.control.send(encodeControl({ success: error === undefined, message: error === undefined ? '' : publicMessageOf(error) }));
   }
 
+  /** Ends the control connection without a report. @param reason At most 123 bytes; it becomes the reason of the websocket's close. */
+  hangUp(reason: Fault): void {
+    this.control.close(1011, reason.message);
+  }
+
   close(): void {
+    this.stopWatching();
+    this.stateSocket?.terminate();
     this.fs.close();
     this.control.resume();
     this.control.close(1000);
@@ -91,6 +140,7 @@ export class MigrationLink {
 
   abort(reason: Fault): void {
     this.fs.abort(reason);
+    this.stateSocket?.terminate();
     this.end(reason);
   }
 
@@ -116,6 +166,7 @@ export class MigrationLink {
   }
 
   private arrived(message: Buffer, isBinary: boolean): void {
+    if (this.silence !== undefined && isBinary && message.length === 0) return void (this.over ?? this.silence.refresh());
     if (!isBinary || message.length > MESSAGE_BYTES_MAX || this.messages.length >= MESSAGES_WAITING_MAX)
       return this.abort(invalid('The other side of the migration does not keep to the protocol'));
     if (this.waiting === undefined) this.messages.push(message);
@@ -123,7 +174,13 @@ export class MigrationLink {
     this.waiting = undefined;
   }
 
+  private stopWatching(): void {
+    clearInterval(this.heartbeat);
+    clearTimeout(this.silence);
+  }
+
   private end(reason: Fault): void {
+    this.stopWatching();
     this.over ??= reason;
     this.waiting?.reject(this.over);
     this.waiting = undefined;
@@ -133,7 +190,7 @@ export class MigrationLink {
 /** The operation of the other side, for the side that dials. */
 export interface DialledOperation {
   readonly url: string;
-  readonly secrets: Readonly<Record<LinkName, string>>;
+  readonly secrets: Readonly<Partial<Record<LinkName, string>>>;
   /** Fingerprint of the certificate that the other side shows. Undefined: an authority vouches for it. */
   readonly fingerprint: string | undefined;
 }
@@ -151,7 +208,7 @@ export function dialledOperation(named: {
     if (secret === '') throw new Fault('internal', `Expected "${name}" connection secret missing from migration request`);
     return secret;
   };
-  const found = { control: secretOf('control'), fs: secretOf('fs') };
+  const found = { control: secretOf('control'), fs: secretOf('fs'), [STATE_LINK]: secrets[STATE_LINK] ?? '' };
   if (!/^https:\/\/[^/?#]+\/1\.0\/operations\/[^/?#]+$/.test(url)) throw invalid('Invalid migration operation URL');
   return { url, secrets: found, fingerprint: certificate === '' ? undefined : fingerprintOf(certificate) };
 }
@@ -165,7 +222,7 @@ function fingerprintOf(pem: string): string {
 }
 
 function dial({ url: operation, secrets, fingerprint: expected }: DialledOperation, name: LinkName): Promise<WebSocket> {
-  const url = `${operation.replace(/^https:/, 'wss:')}/websocket?secret=${encodeURIComponent(secrets[name])}`;
+  const url = `${operation.replace(/^https:/, 'wss:')}/websocket?secret=${encodeURIComponent(secrets[name] ?? '')}`;
   // A certificate that is named is compared; names and authorities mean nothing then.
   const tls = { rejectUnauthorized: expected === undefined, minVersion: 'TLSv1.2' } as const;
   const socket = new WebSocket(url, { ...tls, handshakeTimeout: HANDSHAKE_MS, perMessageDeflate: false, maxPayload: 64 * 1024 * 1024 });

@@ -4,7 +4,7 @@ import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { SecretSockets } from '../../operations/secret-sockets.js';
-import { type DialledOperation, LINK_NAMES, type LinkName, MigrationLink } from './migration-link.js';
+import { type DialledOperation, LINK_NAMES, type LinkName, MigrationLink, STATE_LINK } from './migration-link.js';
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { allowedPeer } from '../outgoing-connections.js';
@@ -17,6 +17,8 @@ export interface MigrationSpec extends OperationShown {
   readonly description: string;
   /** The operation of the other side. Undefined: the other side dials this one. */
   readonly dialled: DialledOperation | undefined;
+  /** A live migration, which has a third connection. */
+  readonly isLive?: boolean;
 }
 
 export type Transfer = (peer: MigrationLink, operation: Operation, signal: AbortSignal) => Promise<void>;
@@ -97,14 +99,14 @@ export class Migrations {
     return { ...spec, dialled: this.store.readNow((view) => allowedPeer(view, project, mode, dialled, this.certificate.fingerprint)) };
   }
 
-  private begin(caller: Caller, { dialled, ...shown }: MigrationSpec, run: Run): Operation {
+  private begin(caller: Caller, { dialled, isLive = false, ...shown }: MigrationSpec, run: Run): Operation {
     const spec = { ...shown, cancellable: true };
     if (dialled !== undefined)
       return this.operations.begin(caller, {
         ...spec,
         run: (operation, signal) => run(() => MigrationLink.dial(dialled), operation, signal),
       });
-    const sockets = new SecretSockets<LinkName>(LINK_NAMES);
+    const sockets = new SecretSockets<LinkName>(isLive ? [...LINK_NAMES, STATE_LINK] : LINK_NAMES);
     return this.operations.begin(caller, {
       ...spec,
       class: 'websocket',

@@ -16,12 +16,14 @@ import type { MigrationLink } from './migration-link.js';
 /** Version of the index that both sides know. */
 const INDEX_VERSION = 1;
 
-export interface Offer extends Pick<MigrationHeader, 'criu' | 'predump' | 'volumeSize'> {
+export interface Offer extends Pick<MigrationHeader, 'criu' | 'liveHardware' | 'predump' | 'volumeSize'> {
   /** Best first. */
   readonly types: readonly TransferType[];
   readonly snapshots: readonly MigratedSnapshot[];
   /** Describes the volume and the snapshots that the target asks for. */
   readonly index: (isWanted: (snapshot: { readonly name: string }) => boolean) => object;
+  /** @throws Fault for an answer that this side cannot work with. */
+  readonly check?: (answer: MigrationHeader) => void;
 }
 
 export interface AcceptedOffer {
@@ -36,7 +38,7 @@ export interface AcceptedOffer {
 }
 
 /** The source's side. @throws Fault */
-export async function offerVolume(peer: MigrationLink, { types, snapshots, index, ...more }: Offer): Promise<AcceptedOffer> {
+export async function offerVolume(peer: MigrationLink, { types, snapshots, index, check, ...more }: Offer): Promise<AcceptedOffer> {
   const names = snapshots.map(({ name }) => name);
   peer.sendHeader({
     ...typesInHeader(types),
@@ -47,6 +49,7 @@ export async function offerVolume(peer: MigrationLink, { types, snapshots, index
     indexHeaderVersion: INDEX_VERSION,
   });
   const answer = await peer.receiveHeader();
+  check?.(answer);
   const [type] = matchTypes(answer, types);
   const wanted = answer.refresh === true ? answer.snapshotNames : names;
   if (wanted.some((name) => !names.includes(name))) throw notFound('The target asks for a snapshot that is not there');
@@ -76,7 +79,7 @@ export function offeredSnapshots({ snapshots, snapshotNames }: MigrationHeader):
   return snapshots;
 }
 
-export interface Answer extends Pick<MigrationHeader, 'criu' | 'predump' | 'volumeSize'> {
+export interface Answer extends Pick<MigrationHeader, 'criu' | 'liveHardware' | 'predump' | 'volumeSize'> {
   /** What this side can receive, best first. */
   readonly types: readonly TransferType[];
   /** Names of the snapshots that are to come. */
@@ -87,12 +90,19 @@ export interface Answer extends Pick<MigrationHeader, 'criu' | 'predump' | 'volu
   readonly check?: (index: MigrationIndex) => void;
 }
 
+export interface AgreedTransfer {
+  readonly type: TransferType;
+  readonly index: MigrationIndex;
+  /** Rejects when the source fails. Resolves only in a live migration, when the source releases the VM. */
+  readonly released: Promise<void>;
+}
+
 /** The target's side: answers an offer, and receives the description of the volume. @throws Fault */
 export async function acceptOffer(
   peer: MigrationLink,
   offer: MigrationHeader,
   { types, snapshots, refresh, check, ...more }: Answer,
-): Promise<{ readonly type: TransferType; readonly index: MigrationIndex }> {
+): Promise<AgreedTransfer> {
   const common = matchTypes({ ...offer, refresh }, types);
   const [type] = common;
   const indexHeaderVersion = Math.min(INDEX_VERSION, offer.indexHeaderVersion);
@@ -105,11 +115,11 @@ export async function acceptOffer(
     refresh,
     indexHeaderVersion,
   });
-  // The source sends one more message only if it fails.
-  peer.success().catch((error: unknown) => peer.fs.abort(error as Fault));
-  if (indexHeaderVersion === 0) return { type, index: EMPTY_INDEX };
+  const released = peer.success();
+  released.catch((error: unknown) => peer.fs.abort(error as Fault));
+  if (indexHeaderVersion === 0) return { type, index: EMPTY_INDEX, released };
   const index = parseIndex(await receiveDocument(peer.fs));
   check?.(index);
   await sendDocument(peer.fs, { StatusCode: 200, Error: '', Refresh: refresh });
-  return { type, index };
+  return { type, index, released };
 }

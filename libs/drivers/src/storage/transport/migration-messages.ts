@@ -8,6 +8,8 @@ import { isStream, type TransferMethod, type TransferType, WITH_HOLES } from './
 const METHODS: Readonly<Record<TransferMethod, number>> = { rsync: 0, btrfs: 1, zfs: 2, disk: 4 };
 /** `CRIUType` NONE: the instance runs, and is copied without its processes. */
 export const CRIU_NONE = 2;
+/** `CRIUType` VM_QEMU: live migration of a VM. */
+export const CRIU_VM = 3;
 
 const RSYNC_FEATURES = ['xattrs', 'delete', 'compress', 'bidirectional'];
 const BTRFS_FEATURES = ['migration_header', 'header_subvolumes', 'header_subvolume_uuids'];
@@ -15,8 +17,9 @@ export const ZFS_FEATURES = ['compress', 'migration_header', 'header_zvols'];
 /** With these features the target of a refresh can say which snapshots it has. */
 const REFRESH_FEATURES = { btrfs: 'header_subvolume_uuids', zfs: 'migration_header' };
 
-/** Our own field, which stock servers ignore. */
+/** Our own fields, which stock servers ignore. */
 const HOLES_FIELD = 1000;
+const LIVE_HARDWARE_FIELD = 1001;
 
 /** Among the configuration of a virtual machine's snapshot while it travels: the bytes of its disk. */
 export const DISK_SIZE_KEY = 'size';
@@ -52,6 +55,8 @@ export interface MigrationHeader {
   readonly indexHeaderVersion: number;
   /** Disks may be sent {@link WITH_HOLES}. */
   readonly hasHoles?: boolean | undefined;
+  /** With {@link CRIU_VM}: the VM's hardware, as JSON. Servers that do not send it cannot read our VM state. */
+  readonly liveHardware?: string | undefined;
 }
 
 /** What every kind of pool can, for volumes of one kind. */
@@ -118,6 +123,7 @@ export function encodeHeader(header: MigrationHeader): Buffer {
     .bytes(12, features(BTRFS_FEATURES, header.btrfsFeatures))
     .integer(13, header.indexHeaderVersion)
     .integer(HOLES_FIELD, header.hasHoles)
+    .bytes(LIVE_HARDWARE_FIELD, header.liveHardware)
     .finish();
 }
 
@@ -144,6 +150,7 @@ export function decodeHeader(bytes: Buffer): MigrationHeader {
     btrfsFeatures: features(BTRFS_FEATURES, 12),
     indexHeaderVersion: reader.integer(13) ?? 0,
     hasHoles: reader.flag(HOLES_FIELD),
+    liveHardware: reader.text(LIVE_HARDWARE_FIELD),
   };
 }
 

@@ -1,0 +1,160 @@
+import { randomUUID } from 'node:crypto';
+import { Duplex } from 'node:stream';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { findInstance, getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { InstanceHandle, InstanceSpec, LiveConnect } from '@incus/drivers/instance/driver.js';
+import { MEMORY } from '@incus/drivers/instance/qemu/live-transfer.js';
+import type { Caller } from '../../access/caller.js';
+import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../store.port.js';
+import type { MigrationLink } from '../../volumes/migration/migration-link.js';
+import { EphemeralRemover } from '../ephemeral-remover.port.js';
+import { InstancePowerService } from '../instance-power.service.js';
+import { InstanceRuntime } from '../instance-runtime.js';
+import { SpecBuilder } from '../spec-builder.js';
+import { liveStream } from './live-connections.js';
+import { LiveMoves } from './live-moves.service.js';
+import { type MoveEnd, MoveSettlement, NOT_OURS } from './move-settlement.js';
+import type { SinkPlan } from './sink-plan.js';
+
+/**
+ * Both ends of the live migration of a VM between servers that share no database. On the control connection:
+ *
+ * 1. The target says that it has everything. The VM is paused at both ends.
+ * 2. The source notes that the VM is no longer its own, and releases it. Until then every failure resumes it at the source.
+ * 3. The target resumes the VM and says so, or ends its QEMU and reports the failure.
+ *
+ * After 2 the source resumes only on that report: without one the VM may run at the target. The target never resumes without 2.
+ */
+@Injectable()
+export class ServerHandover {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @EphemeralRemover private readonly remover: EphemeralRemover,
+  ) {
+    settlement.giveUp = (end) => this.giveUp(end);
+  }
+
+  /**
+   * Sends disk and memory, after the rest of the volume. Must be called inside the instance's turn. On success the VM is stopped here.
+   * @param arrived Settles with the target's first report.
+   */
+  async send(
+    instance: InstanceRecord,
+    peer: MigrationLink,
+    arrived: Promise<void>,
+    { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void },
+  ): Promise<void> {
+    const own: MoveEnd = { volume: this.specs.volumeOf(instance), kind: 'departure', token: randomUUID() };
+    let end = own;
+    this.settlement.note(end);
+    try {
+      await this.live.sendOver(instance, connectionsOf(peer), { isShared: false, signal: untilFailure(arrived, signal), onProgress });
+      await arrived;
+      peer.requireOpen();
+      end = this.settlement.replace(end, notOurs(instance));
+      peer.sendOutcome(undefined);
+      const { success, message } = await peer.report().catch((cause: unknown) => {
+        throw unconfirmed(instance, cause);
+      });
+      if (success) return;
+      end = this.settlement.replace(end, own.token);
+      throw new Fault('unavailable', message);
+    } finally {
+      await this.settlement.settle(end);
+    }
+  }
+
+  /**
+   * On failure nothing of the VM is left here.
+   * @param create Makes the instance with a blank disk. `released` settles with the source's next report.
+   */
+  async receive(
+    caller: Caller,
+    { volume, instance }: SinkPlan,
+    peer: MigrationLink,
+    create: () => Promise<{ readonly released: Promise<void> }>,
+    cancelled: AbortSignal,
+  ): Promise<void> {
+    await this.settlement.settleEarlier(volume);
+    let end: MoveEnd = { volume, kind: 'arrival', token: notOurs(instance) };
+    this.settlement.note(end);
+    const { released } = await create().catch(async (error: unknown) => {
+      await this.settlement.settle(end);
+      throw error;
+    });
+    const record = this.store.readNow((view) => getInstance(view, volume.project, volume.name));
+    const signal = untilFailure(released, cancelled);
+    const arrive = async (spec: InstanceSpec): Promise<InstanceHandle> => {
+      const resume = await this.live.load(record, spec, connectionsOf(peer), signal);
+      peer.sendOutcome(undefined);
+      await released;
+      end = this.settlement.replace(end, randomUUID());
+      return resume();
+    };
+    await this.runtime.exclusive(record.id, 'start', async () => {
+      try {
+        await this.power.start(caller, record, signal, { arrive }).catch((error: unknown) => {
+          if (this.runtime.isRunning(record.id)) peer.hangUp(new Fault('internal', 'The VM runs, but its start was not recorded'));
+          else end = this.settlement.replace(end, notOurs(instance));
+          throw signal.reason instanceof Fault ? signal.reason : error;
+        });
+      } finally {
+        await this.settlement.settle(end).catch((error: unknown) => {
+          // The report of a failure would let the source resume a VM that may run here.
+          peer.hangUp(new Fault('internal', 'The target could not finish the migration'));
+          throw error;
+        });
+      }
+    });
+  }
+
+  /** The VM belongs to the other server: the source keeps it stopped, the target deletes it. Safe to repeat, also after a crash. */
+  private async giveUp({ volume, kind, token }: MoveEnd): Promise<void> {
+    const instance = this.instanceAt(volume);
+    if (instance === undefined || notOurs(instance) !== token) return;
+    await this.live.end(instance);
+    if (kind === 'arrival') await this.remover.removeAfterStop(undefined, instance);
+    // The client deletes the source of a move, and keeps that of a copy.
+    else await this.power.recordStop(undefined, { ...instance, ephemeral: false }, 'stop');
+  }
+
+  private instanceAt({ project, name }: InstanceVolume): InstanceRecord | undefined {
+    return this.store.readNow((view) => findInstance(view, project, name));
+  }
+}
+
+/** The time of creation tells the instance from a later one of the same name. */
+const notOurs = ({ createdAt }: Pick<InstanceRecord, 'createdAt'>): string => `${NOT_OURS}${Date.parse(createdAt)}`;
+
+const unconfirmed = ({ name }: InstanceRecord, cause: unknown): Fault =>
+  new Fault(
+    'unavailable',
+    `The target did not confirm that VM "${name}" runs there, so it is stopped at the source. Start it there if the target does not have it`,
+    {},
+    { cause },
+  );
+
+/** Aborts with the failure that the other server reports. */
+function untilFailure(report: Promise<void>, signal: AbortSignal): AbortSignal {
+  const failed = new AbortController();
+  report.catch((error: unknown) => failed.abort(error));
+  return AbortSignal.any([signal, failed.signal]);
+}
+
+/** Clients relay only the three connections of Incus: the root disk follows the volume on `fs`. */
+const connectionsOf =
+  (peer: MigrationLink): LiveConnect =>
+  async (name) => {
+    if (name === MEMORY) return liveStream(await peer.state());
+    const disk = Duplex.from({ readable: peer.fs.input(), writable: peer.fs.output() });
+    // Its users see it close.
+    return disk.on('error', () => disk.destroy());
+  };
