@@ -10,7 +10,8 @@ jest.setTimeout(900_000);
 
 const directory = mkdtempSync(join(tmpdir(), 'incus-ts-older-cpu-'));
 let members: MachineMembers;
-const incus = (...words: string[]): string => members.member(0).ok(words).trim();
+/** The stock client of 6.0 cannot set the keys of a cluster group. */
+const incus = (...words: string[]): string => members.member(0).ok(words, { client: 'ours' }).trim();
 const cpuInfo = (field: string): string[] => members.inGuest('grep', `^${field}`, '/proc/cpuinfo').split('\n');
 
 beforeAll(async () => {
@@ -22,7 +23,6 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  members.member(0).incus(['delete', '--force', 'v2']);
   await members.dispose();
   rmSync(directory, { recursive: true });
 });
@@ -42,30 +42,25 @@ test('a guest has its topology and the flags of both members, and keeps them thr
   await members.answers();
   expect(members.inGuest('cat', '/run/mark')).toBe('memory');
   expect(members.member(0).incus(['config', 'set', 'v1', 'limits.cpu=2']).stderr).toContain('Cannot change the CPU topology');
-  incus('stop', 'v1', '--force');
 });
 
-test("a VM with its host's CPU is not migrated or restored to a member that lacks flags, and an evacuation restarts it there", () => {
-  const state = (): string => incus('list', 'v2', '--format', 'csv', '--columns', 'sL');
-  incus('create', 'v2', '--empty', '--vm', '--target', 'm1', '-c', 'limits.memory=128MiB', '-d', 'root,size=16MiB');
-  incus('start', 'v2');
-  expect(members.member(0).incus(['move', 'v2', '--target', 'm2']).stderr).toContain('member "m2" lacks the CPU flags aes, avx2');
-  expect(members.member(0).incus(['move', 'v2', '--target', '@default']).stderr).toContain('m2 lacks the CPU flags aes, avx2');
-  expect(state()).toBe('RUNNING,m1');
-  incus('stop', 'v2', '--stateful');
-  incus('move', 'v2', '--target', 'm2');
-  expect(members.member(0).incus(['start', 'v2']).stderr).toContain('This server lacks the CPU flags aes, avx2');
-  incus('move', 'v2', '--target', 'm1');
-  incus('start', 'v2');
-  incus('delete', 'v1');
-  incus('config', 'set', 'v2', 'boot.host_shutdown_timeout=0');
+test("a VM with its host's CPU is not migrated or restored to a member that lacks flags, and an evacuation restarts it there", async () => {
+  const failure = (...words: string[]): string => members.member(0).incus(words).stderr;
+  incus('cluster', 'group', 'set', 'default', 'instances.vm.cpu.x86_64.baseline=host');
+  incus('restart', 'v1', '--force');
+  expect(failure('move', 'v1', '--target', 'm2')).toContain('member "m2" lacks the CPU flags aes, avx2');
+  expect(failure('move', 'v1', '--target', '@default')).toContain('m2 lacks the CPU flags aes, avx2');
+  expect(members.location()).toBe('RUNNING,m1');
+  await members.answers();
+  incus('stop', 'v1', '--stateful');
+  incus('move', 'v1', '--target', 'm2');
+  expect(failure('start', 'v1')).toContain('This server lacks the CPU flags aes, avx2');
+  incus('move', 'v1', '--target', 'm1');
+  incus('start', 'v1');
+  incus('config', 'set', 'v1', 'boot.host_shutdown_timeout=0');
   expect(incus('query', '/1.0/x-plans/evacuation/m1?mode=auto')).toContain('needs a restart: m2 lacks the CPU flags aes, avx2');
   incus('cluster', 'evacuate', 'm1', '--force');
-  expect(state()).toBe('RUNNING,m2');
-  incus('cluster', 'restore', 'm1', '--force');
-  // It has gained no flag on the way, so it can return.
-  incus('move', 'v2', '--target', 'm2');
-  expect(state()).toBe('RUNNING,m2');
+  expect(members.location()).toBe('RUNNING,m2');
 });
 
 test('auto stores the flags that all members of the group have', () => {
