@@ -79,7 +79,7 @@ const use = (suite: string): void =>
   void (process.env['PATH'] = `${join(process.env['INCUS_TEST_CACHE'] ?? '', `qemu-${suite}/bin`)}:${PATH}`);
 const major = async (): Promise<number> => (await vm.ask<{ qemu: { major: number } }>('query-version')).qemu.major;
 
-(isOldest ? test : test.skip)('it resumes on QEMU 10 from the state of 7.2, and migrates on to 11', async () => {
+(isOldest ? test : test.skip)('it resumes on QEMU 10 from the state of 7.2, migrates on to 11, and is saved there', async () => {
   await vm.save();
   use('trixie');
   await vm.resume();
@@ -89,4 +89,5 @@ const major = async (): Promise<number> => (await vm.ask<{ qemu: { major: number
   await vm.migrate();
   await keepsItsMemory();
   expect(await major()).toBeGreaterThan(10);
+  await survives([]);
 });

@@ -7,7 +7,7 @@ const NBD_LISTENS = "eventually 'test -S v1.sock'";
 export const VM_PLANS: Readonly<Record<string, Plan>> = {
   'docs/virtual-machines.md': {
     setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
-      incus network create other; mkdir /srv/source; genisoimage -quiet -o debian.iso /srv/source
+      incus network create other; mkdir /srv/source; for iso in debian Win11 virtio-win; do genisoimage -quiet -o $iso.iso /srv/source; done
       machine other; on other 'minimal_server; allow_vms'; incus remote add other $(on other 'serve_client one')`,
     steps: [
       {
@@ -21,7 +21,7 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       },
       {
         at: 'incus config set web limits.cpu',
-        before: `incus delete --force web; incus rename debian web; incus start web; ${booted('web')}`,
+        before: `incus delete --force web win11; incus rename debian web; incus start web; ${booted('web')}`,
       },
       {
         at: 'incus config set web migration.stateful',
