@@ -1,5 +1,8 @@
 /** Foreign disks through a real daemon and both clients. No guest boots here: see test/release/foreign-disks.test.ts. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -82,6 +85,32 @@ test('a vmdk beside a metadata file is a VM image, and a qcow2 file that is cut 
   for (const files of [`${folder}/metadata.tar ${folder}/rootfs.img`, `${folder}/unified.tar.gz`])
     expect(refusal(`image import ${files}`)).toContain('cut short');
   expect(readdirSync(join(daemon.dir, 'images')).filter((name) => name.startsWith('incus_'))).toEqual([]);
+});
+
+test('a project with a disk limit takes no larger upload, and no small archive that unpacks to more', () => {
+  incus('project create tight -c limits.disk=4MiB');
+  shell(
+    'head -c 8M /dev/zero | tr "\\0" x >rootfs.img; tar -czf small.tar.gz metadata.yaml rootfs.img; tar -cf large.tar metadata.yaml rootfs.img',
+  );
+  expect(refusal(`image import ${folder}/large.tar --project tight`)).toContain('exceeding quota');
+  expect(refusal(`image import ${folder}/small.tar.gz --project tight`)).toContain('disk limit');
+});
+
+test('a restricted project downloads no disk without a list of image servers', async () => {
+  const server = createServer((_request, response) => response.end(readFileSync(raw))).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  incus('project create tenant -c restricted=true');
+  const source = { type: 'url', url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/disk.raw` };
+  await daemon.incusInBackground(['query', '--wait', '-X', 'POST', '/1.0/images?project=tenant', '-d', JSON.stringify({ source })]);
+  const [count, operations] = [incus('image list --project tenant -f csv'), incus('query /1.0/operations?project=tenant&recursion=1')];
+  server.close();
+  expect([count, operations]).toEqual(['', expect.stringContaining('restricted.images.servers')]);
+});
+
+test('a rebuild from a UEFI image ends the BIOS that the former image asked for', () => {
+  incus('config device remove v1 image-disk2');
+  incus('rebuild split v1');
+  expect([incus('config get v1 security.csm'), incus('config get v1 limits.memory')]).toEqual(['', '768MiB']);
 });
 
 test('disks and ISOs become volumes by their content', () => {

@@ -269,6 +269,10 @@ export const poolAllowed = (config: ConfigMap, pool: string): boolean =>
 export const imageServerAllowed = (restrictions: ConfigMap, host: string): boolean =>
   isListed({ ...restrictions, [IMAGE_SERVERS]: restrictions[IMAGE_SERVERS]?.toLowerCase() ?? '' }, IMAGE_SERVERS, host);
 
+/** A download without a hash hands out whatever a URL serves, also on networks that only the daemon reaches. */
+export const unverifiedDownloadsAllowed = (restrictions: ConfigMap): boolean =>
+  !isRestrictedProject(restrictions) || (restrictions[IMAGE_SERVERS] ?? '') !== '';
+
 const IMAGE_SERVERS = 'restricted.images.servers';
 
 /** The cluster groups that a project may use. Undefined: all. */

@@ -3,6 +3,7 @@ import { conflict } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { imageAliasNameError, requireName } from '@incus/api/names.js';
 import type { ImageAlias } from '@incus/api/image.js';
+import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images-aliases.repository.js';
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
@@ -37,15 +38,17 @@ export class ImageIntake {
   ) {}
 
   /** @throws Fault `conflict` when the project has the image, or one of the aliases. */
-  async add(actor: Actor, image: IncomingImage, operation: Operation | undefined): Promise<void> {
+  async add(actor: Actor, image: IncomingImage, operation: Operation | undefined, signal?: AbortSignal): Promise<void> {
     // Clients learn the fingerprint even of an image that was refused: that is how they find the one that is there.
     operation?.updateMetadata({ fingerprint: image.fingerprint, size: String(image.sizeBytes) });
     for (const alias of image.aliases) requireName(imageAliasNameError, alias.name);
     // Otherwise the first instance would be the one to find out.
     if (image.type === 'container' && image.files.rootfsPath !== undefined) await detectPacking(image.files.rootfsPath);
     // An image for an instance is unpacked next, with the same checks.
-    if (image.type === 'virtual-machine' && image.cached !== true && image.isPublished !== true)
-      await this.files.inBuildFolder((folder) => checkImageDisks(image.files, folder));
+    if (image.type === 'virtual-machine' && image.cached !== true && image.isPublished !== true) {
+      const bytesMax = await this.store.read((view) => imageBudgetOf(view, actor.project));
+      await this.files.inBuildFolder((folder) => checkImageDisks(image.files, { folder, bytesMax, signal }));
+    }
     await this.files.exclusive(image.fingerprint, () => Undo.run((undo) => this.addExclusively(actor, image, undo)));
     // An instance does not wait for copies that it does not need.
     const copies = this.replication.spread(image.fingerprint);

@@ -47,7 +47,9 @@ export class ImageUploadService {
    */
   async receive(caller: Caller, headers: UploadHeaders, body: Readable, pushed: PushedImage | undefined): Promise<Operation> {
     await this.store.read((view) => getProject(view, caller.project));
-    const received = await this.files.use(() => receiveOrRefuse(body, headers.contentType, this.files.folder));
+    const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
+    const options = { contentType: headers.contentType, stagingFolder: this.files.folder, ...(bytesMax === undefined ? {} : { bytesMax }) };
+    const received = await this.files.use(() => receiveOrRefuse(body, options));
     const discard = (): Promise<void> => ('image' in received ? this.files.removeBuildFolder(received.image.folder) : Promise.resolve());
     try {
       return this.operations.begin(caller, {
@@ -104,6 +106,7 @@ export class ImageUploadService {
         duplicateText: 'Image with same fingerprint already exists',
       },
       operation,
+      signal,
     );
   }
 }
@@ -114,9 +117,9 @@ const expiryOf = ({ expiresAt }: PushedImage): string | undefined => (isUnsetTim
  * A body that arrived in full but is no image is the operation's failure; one that did not arrive is the request's. What
  * is refused is read to its end all the same: the client wants to finish before it listens.
  */
-async function receiveOrRefuse(body: Readable, contentType: string, stagingFolder: string): Promise<Received> {
+async function receiveOrRefuse(body: Readable, options: Parameters<typeof receiveImage>[1]): Promise<Received> {
   try {
-    return { image: await receiveImage(body, { contentType, stagingFolder }) };
+    return { image: await receiveImage(body, options) };
   } catch (error) {
     if (!(error instanceof Fault) || error.kind !== 'invalid') throw error;
     for await (const chunk of body.iterator({ destroyOnReturn: false })) void chunk;

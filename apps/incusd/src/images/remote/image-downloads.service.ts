@@ -1,5 +1,7 @@
 import { unescape } from 'node:querystring';
 import { Inject, Injectable } from '@nestjs/common';
+import { unverifiedDownloadsAllowed } from '@incus/api/project-restrictions.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/architecture.js';
 import type { RemoteImageInfo } from '@incus/api/image.schema.js';
@@ -94,7 +96,12 @@ export class ImageDownloads {
   }
 
   /** The file at a URL, whose hash nobody has stated: `wanted.name` is empty. @throws Fault */
-  obtainUnverified(actor: Actor, wanted: WantedImage, operation: Operation, signal: AbortSignal): Promise<DownloadedImage> {
+  async obtainUnverified(actor: Actor, wanted: WantedImage, operation: Operation, signal: AbortSignal): Promise<DownloadedImage> {
+    if (!unverifiedDownloadsAllowed((await this.store.read((view) => getProject(view, actor.project))).config))
+      throw new Fault(
+        'forbidden',
+        'This project downloads disks only from the servers in restricted.images.servers. Upload the file instead',
+      );
     const server = this.servers.at(actor.project, wanted.place);
     return this.download(actor, wanted, { server, info: undefined, fingerprint: '' }, operation, signal);
   }
@@ -189,7 +196,7 @@ export class ImageDownloads {
         aliases: [],
         duplicateText: 'Image with same fingerprint already exists',
       };
-      await this.intake.add(actor, image, undefined);
+      await this.intake.add(actor, image, undefined, signal);
     } catch (error) {
       // Somebody uploaded the very image meanwhile.
       const isThere = error instanceof Fault && error.kind === 'conflict' && (await this.isHere(actor, fingerprint));

@@ -1,5 +1,5 @@
 /** Makes a split VM image, as every Incus server knows it, of a foreign disk. */
-import { mkdir, open, writeFile } from 'node:fs/promises';
+import { mkdir, open, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { architectureName, architectureOfNode } from '@incus/api/architecture.js';
 import { invalid } from '@incus/base/fault.js';
@@ -30,6 +30,8 @@ export interface ConvertedImage {
 
 /** In `metadata.yaml`, which has to have a date. With the time of the import, the same file would get a new fingerprint each time. */
 const UNKNOWN_CREATION_DATE = 1;
+
+const SLACK_BYTES = 2 ** 30;
 
 /**
  * The fingerprint is that of the new files, so that other servers can verify them.
@@ -65,12 +67,14 @@ function requireDisk({ kind }: ForeignFile, isSaidToBeRaw: boolean): void {
     );
 }
 
-/** A qcow2 file stays as it is, with its compression. */
+/** A qcow2 file stays as it is, with its compression, unless it is mostly holes: those would be hashed and copied too. */
 async function asQcow2(disk: CheckedDisk, staging: Staging, mayStay = true): Promise<string> {
-  if (disk.format === 'qcow2' && mayStay) return disk.file;
-  const { signal, bytesMax, onProgress } = staging.options;
+  const { signal, bytesMax = Infinity, onProgress } = staging.options;
+  const { size, blocks } = await stat(disk.file);
+  if (disk.format === 'qcow2' && mayStay && size <= Math.min(bytesMax, 2 * blocks * 512 + SLACK_BYTES)) return disk.file;
   const target = staging.newPath();
-  await writeQcow2(disk, target, { signal, fileBytesMax: bytesMax, onProgress: (share) => onProgress?.('Converting', share) });
+  await writeQcow2(disk, target, { signal, fileBytesMax: staging.bytesLeft, onProgress: (share) => onProgress?.('Converting', share) });
+  staging.count((await stat(target)).size);
   return target;
 }
 

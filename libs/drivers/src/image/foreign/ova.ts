@@ -26,7 +26,9 @@ export async function readOva(files: ArchiveFiles, ovfName: string, options: Sta
       throw invalid(`The OVA lacks its file ${JSON.stringify(name)}. It may be cut short: download or export it again`);
     return path;
   };
-  for (const [name, path] of files) if (/\.mf$/i.test(name)) await checkManifest((await readText(path)).toString('utf8'), find, options);
+  const manifests = [...files].filter(([name]) => /\.mf$/i.test(name));
+  if (manifests.length > 1) throw invalid('The OVA has more than one manifest');
+  for (const [, path] of manifests) await checkManifest((await readText(path)).toString('utf8'), find, options);
   const machine = await readOvf(await readText(files.get(ovfName) ?? ''));
   const disks: (string | number)[] = [];
   for (const disk of machine.disks) {
@@ -37,6 +39,7 @@ export async function readOva(files: ArchiveFiles, ovfName: string, options: Sta
     const { name, bytes = 0 } = disk.file;
     const { size } = await stat(find(name));
     if (size < bytes) throw cutShort(`${JSON.stringify(name)} has ${size} bytes, but the OVF description says ${bytes}`);
+    if (disks.includes(find(name))) throw invalid(`Two disks of the OVA are in the same file ${JSON.stringify(name)}`);
     disks.push(find(name));
   }
   return { machine, disks };
@@ -50,9 +53,14 @@ async function readText(path: string): Promise<Buffer> {
 async function checkManifest(manifest: string, find: (name: string) => string, { signal, onProgress }: StagingOptions): Promise<void> {
   const lines = new Set(manifest.split('\n').map((line) => line.trim()));
   lines.delete('');
+  const verified = new Set<string>();
   for (const line of lines) {
     const [, algorithm, name = '', expected = ''] = /^SHA-?(1|256|512) ?\((.{1,1024})\) ?= ?([0-9a-f]+)$/i.exec(line) ?? [];
     if (algorithm === undefined) throw invalid(`Invalid line in the manifest of the OVA: ${JSON.stringify(line.slice(0, 200))}`);
+    // A file can be listed in many spellings. One that differs ends the check.
+    const claim = `${find(name)} ${algorithm} ${expected.toLowerCase()}`;
+    if (verified.has(claim)) continue;
+    verified.add(claim);
     const hash = createHash(`sha${algorithm}`);
     const { size } = await stat(find(name));
     const stream = createReadStream(find(name), { highWaterMark: 1024 * 1024, signal });

@@ -30,14 +30,25 @@ export class Staging {
     return join(this.options.folder, `${++this.files}`);
   }
 
+  /** Undefined: the project has no limit. */
+  get bytesLeft(): number | undefined {
+    const { bytesMax } = this.options;
+    return bytesMax === undefined ? undefined : Math.max(0, bytesMax - this.storedBytes);
+  }
+
+  /** Counts bytes against the limit. @throws Fault `invalid` past it */
+  count(bytes: number): void {
+    this.storedBytes += bytes;
+    if (this.storedBytes > (this.options.bytesMax ?? Infinity)) throw overBudget();
+  }
+
   /** @returns The new file */
   async save(blocks: AsyncIterable<Block>, onBlock: () => void): Promise<string> {
-    const { signal, bytesMax = Infinity } = this.options;
+    const { signal } = this.options;
     const path = this.newPath();
     await writeSparse(path, bounded(blocks), (bytes) => {
       signal?.throwIfAborted();
-      this.storedBytes += bytes;
-      if (this.storedBytes > bytesMax) throw overBudget();
+      this.count(bytes);
       onBlock();
     });
     return path;
