@@ -106,7 +106,7 @@ export function apparmorInMachine(parts) {
   const tools = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor.d', '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
   return inMachine('apparmor.sh', `PARTS='${parts.join(' ') || 'devices pools container'}'`, {
     ...LEAN,
-    modules: ['tun', 'veth', 'overlay', 'vhost_net', 'dm-mod', 'dm-thin-pool'],
+    modules: ['tun', 'veth', 'overlay', 'vhost_net', 'vhost_vsock', 'dm-mod', 'dm-thin-pool'],
     memoryMib: 3072,
     folders: {
       ...Object.fromEntries(tools.map((path) => [`host${path}`, path])),

@@ -174,7 +174,7 @@ export class ClusterCpus {
 /** @returns The rest of a sentence that begins with the member's name. */
 function refusalOf(cpu: RunningCpu, target: Answer): string | undefined {
   if (target === 'silent') return undefined;
-  if (target === 'outdated') return cpu.isPlain ? undefined : 'needs an upgrade to keep the CPU model and topology of the VM';
+  if (target === 'outdated') return cpu.isPlain ? undefined : 'needs an upgrade to keep the CPUs and devices of the VM';
   // A member that cannot run VMs says why when it is asked to.
   const missing = target.host === undefined ? undefined : missingFlags(cpu.flags, target.host.flags);
   return missing === undefined ? undefined : `lacks ${missing}`;

@@ -3,6 +3,8 @@ import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
 import type { Event } from '@incus/api/event.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { hasGuestApi } from './instance-spec.js';
+import { VM_HARDWARE_KEY } from '@incus/api/vm-hardware.js';
+import { shareTag } from '@incus/drivers/instance/qemu/qemu-names.js';
 
 /** What a guest hears of its own configuration. */
 export type GuestEvent = Pick<Event, 'timestamp' | 'metadata'> & { readonly type: 'config' | 'device' };
@@ -63,12 +65,15 @@ export function changesForGuest(before: Parts, after: Parts, timestamp: string):
   const config = keys.sort().map((key) => ({ key, old_value: had[key] ?? '', value: has[key] ?? '' }));
   const { removed, updated, added } = deviceChanges(before.expandedDevices, after.expandedDevices);
   const device = (action: string, devices: DevicesMap) => (name: string) => ({ action, config: inOrder(devices[name] ?? {}), name });
+  // LXD's own agent would look for a share with LXD's prefix.
+  const mountOf = (name: string): object =>
+    has[VM_HARDWARE_KEY] === 'lxd' && after.expandedDevices[name]?.['type'] === 'disk' ? { mount: { source: shareTag(name) } } : {};
   return [
     ...config.map((metadata): GuestEvent => ({ type: 'config', timestamp, metadata })),
     ...[
       ...removed.map(device('removed', before.expandedDevices)),
       ...updated.map(device('updated', after.expandedDevices)),
-      ...added.map(device('added', after.expandedDevices)),
+      ...added.map((name) => ({ ...device('added', after.expandedDevices)(name), ...mountOf(name) })),
     ].map((metadata): GuestEvent => ({ type: 'device', timestamp, metadata })),
   ];
 }

@@ -19,12 +19,22 @@ export interface ApparmorLack {
   readonly advice: string;
 }
 
+const isTurnedOff = (): boolean => isFalse(process.env['INCUS_SECURITY_APPARMOR']);
+
+const isInKernel = async (): Promise<boolean> =>
+  (await ifPresent(readFile('/sys/module/apparmor/parameters/enabled', 'utf8')))?.startsWith('Y') === true;
+
+/** Where the operator has turned our profiles off, a program must not fall under the host's profile for it instead. */
+export async function withoutProfile(argv: readonly [string, ...string[]]): Promise<[string, ...string[]]> {
+  const isNeeded = isTurnedOff() && (await isInKernel()) && (await findProgram('aa-exec')) !== undefined;
+  return isNeeded ? ['aa-exec', '--profile', 'unconfined', '--', ...argv] : [...argv];
+}
+
 /** Why instances run without an AppArmor profile; undefined if they get one. */
 export async function lackOfApparmor(): Promise<ApparmorLack | undefined> {
-  if (isFalse(process.env['INCUS_SECURITY_APPARMOR']))
+  if (isTurnedOff())
     return { reason: 'INCUS_SECURITY_APPARMOR turns AppArmor off', advice: "Remove the variable from the daemon's environment" };
-  const enabled = (await ifPresent(readFile('/sys/module/apparmor/parameters/enabled', 'utf8'))) ?? 'N';
-  if (!enabled.startsWith('Y'))
+  if (!(await isInKernel()))
     return { reason: "AppArmor isn't available on this kernel", advice: 'Boot a kernel with "apparmor" in its option "lsm="' };
   if (!(await isPresent(`${KERNEL}/profiles`)))
     return {

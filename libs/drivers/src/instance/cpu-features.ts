@@ -10,7 +10,7 @@ export interface HostCpu {
 /** What a running VM needs from the target of a live migration. Members send this to each other. */
 export interface RunningCpu {
   readonly flags: readonly string[];
-  /** It has the host's model and one socket of plain cores: the only CPU that versions without CPU models can resume. */
+  /** The first release booted it, with the host's model and one socket of plain cores: members of that release can resume it. */
   readonly isPlain: boolean;
 }
 

@@ -43,12 +43,19 @@ test('QEMU has no IP sockets unless a raw.qemu key is set', () => {
   expect(qemuRules({ 'raw.qemu.conf': '[netdev "user"]' }).join('\n')).toContain('nameservice');
 });
 
+test('QEMU starts programs only for a network back end of raw.qemu', () => {
+  const programs = (words: string): string[] => qemuRules({ 'raw.qemu': words }).filter((rule) => rule.endsWith(' PUx,'));
+  expect(programs('-device usb-kbd')).toEqual([]);
+  expect(programs('-netdev tap,id=a,script=/srv/up,downscript=no')).toEqual(expect.arrayContaining(['"/srv/up" PUx,']));
+});
+
 test.each([
   [{ 'raw.qemu': '-kernel /boot/linux -initrd "/boot/my initrd" -append "root=/dev/sda1"' }, ['/boot/linux', '/boot/my initrd']],
   [{ 'raw.qemu': '-drive if=pflash,file=/srv/a,,b.fd,readonly=on -serial file:/tmp/log' }, ['/srv/a,b.fd', '/tmp/log']],
   [{ 'raw.qemu': `-object '{"qom-type":"memory-backend-file","mem-path":"/dev/shm/glass"}'` }, ['/dev/shm/glass']],
   [{ 'raw.qemu': '-drive file=nbd://host/disk -device usb-kbd' }, []],
-  [{ 'raw.qemu.conf': '[drive "qemu_firmware"]\nfile = "/srv/code.fd"' }, ['/srv/code.fd']],
+  [{ 'raw.qemu.conf': '[drive]\nfile = "/srv/code.fd"' }, ['/srv/code.fd']],
+  [{ 'raw.qemu.conf': '[drive]\nfile = /srv/code.fd' }, ['/srv/code.fd']],
   [{ 'raw.qemu.scriptlet': "run_command('blockdev-add', filename='/srv/disk')", 'user.note': '"/etc"' }, ['/srv/disk']],
 ])('%j names the host paths %j', (config, paths) => {
   expect(pathsInRawKeys(config)).toEqual(paths);

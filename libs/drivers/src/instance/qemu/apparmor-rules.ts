@@ -1,6 +1,9 @@
 /** The AppArmor rules for a VM's QEMU and swtpm. Pure. */
 import { isTrue } from '@incus/api/go-text.js';
 import { escapePath } from '../../host/apparmor.js';
+import { entriesOf, optionsIn } from './option-entries.js';
+import { parseRawConfig } from './raw-config.js';
+import { startsPrograms } from './raw-devices.js';
 import { rawArguments } from './raw-options.js';
 
 type Config = Readonly<Record<string, string>>;
@@ -47,8 +50,18 @@ const QEMU = [
   '@{PROC}/@{pid}/task/*/comm rw,',
 ];
 
-/** What `raw.qemu` commonly adds: VNC, user networking, terminals. */
-const RAW_QEMU = ['#include <abstractions/nameservice>', '#include <abstractions/consoles>', '/dev/ptmx rw,'];
+/** What `raw.qemu` commonly adds: VNC, user networking, terminals, USB devices by their ids. */
+const RAW_QEMU = ['#include <abstractions/nameservice>', '#include <abstractions/consoles>', '/dev/ptmx rw,', '/dev/bus/usb/*/* rw,'];
+
+/** Network back ends start these, and the scripts and helpers that they name. They run outside of the profile, as root's own choice. */
+function programRules(config: Config): string[] {
+  const [words, sections] = [rawArguments(config['raw.qemu']), parseRawConfig(config['raw.qemu.conf'])];
+  if (!startsPrograms(words, sections)) return [];
+  const entries = [...optionsIn(words).map(entriesOf), ...sections.map((section) => section.entries)];
+  const named = entries.flatMap((one) => ['script', 'downscript', 'helper'].flatMap((key) => one.get(key) ?? []));
+  const usual = ['/usr/lib/qemu/qemu-bridge-helper', '/usr/libexec/qemu-bridge-helper', '/etc/qemu-ifup', '/etc/qemu-ifdown'];
+  return [...new Set([...usual, ...named.filter((path) => path.startsWith('/'))])].map((path) => fileRule(path, 'PUx'));
+}
 
 const rawQemuKeys = (config: Config): string[] => Object.keys(config).filter((key) => key.startsWith('raw.qemu') && config[key] !== '');
 
@@ -56,7 +69,7 @@ const rawQemuKeys = (config: Config): string[] => Object.keys(config).filter((ke
 export const qemuRules = (config: Config): string[] => [
   ...COMMON,
   ...QEMU,
-  ...(rawQemuKeys(config).length > 0 ? RAW_QEMU : []),
+  ...(rawQemuKeys(config).length > 0 ? [...RAW_QEMU, ...programRules(config)] : []),
   // AppArmor reports a memfd of huge pages under this name when QEMU sets its size.
   ...(isTrue(config['limits.memory.hugepages']) ? ['/ rw,'] : []),
 ];
@@ -78,6 +91,8 @@ export function pathsInRawKeys(config: Config): string[] {
   const words = rawArguments(config['raw.qemu']).filter((_word, index, all) => !/^--?append$/.test(all[index - 1] ?? ''));
   const texts = [...words, ...rawQemuKeys(config).flatMap((key) => (key === 'raw.qemu' ? [] : (config[key] ?? '')))];
   const quoted = texts.flatMap((text) => [...text.matchAll(/"([^"\n]*)"|'([^'\n]*)'/g)].map(([, one, other]) => one ?? other ?? ''));
-  const options = [...words, ...quoted].flatMap((word) => word.split(/(?<!,),(?!,)/));
-  return options.flatMap((option) => /^(?:[\w.-]+[=:])*(\/[^/].*)$/.exec(option)?.[1]?.replaceAll(',,', ',') ?? []);
+  // Values of raw.qemu.conf need no quotes.
+  const values = parseRawConfig(config['raw.qemu.conf']).flatMap(({ entries }) => [...entries.values()]);
+  const options = [...words, ...quoted, ...values].flatMap((word) => word.split(/(?<!,),(?!,)/));
+  return [...new Set(options.flatMap((option) => /^(?:[\w.-]+[=:])*(\/[^/].*)$/.exec(option)?.[1]?.replaceAll(',,', ',') ?? []))];
 }

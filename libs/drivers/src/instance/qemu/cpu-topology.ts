@@ -12,6 +12,7 @@ import { type GuestNode, guestNodesFor, presentNodes } from './guest-nodes.js';
 import { hasRawMemory, memoryOf } from './machine-memory.js';
 import type { QemuHost } from './qemu-host.js';
 import type { QmpClient } from './qmp-client.js';
+import { presentHardware } from './guest-hardware.js';
 
 /** A CPU as `device_add` takes it. */
 interface CpuDevice {
@@ -169,5 +170,6 @@ export async function runningCpuOf(monitor: QmpClient, host: QemuHost): Promise<
   const { model, properties } = parseCpuOption(topology.model ?? 'host');
   const hasPlainModel = isHostModel(model) && [...properties.values()].every((value) => value === 'off');
   const hasPlainCores = topology.cores === topology.maxcpus && topology.afterGap?.length === 0 && topology.nodes === undefined;
-  return { flags: offered.filter((flag) => topology.flags?.includes(flag)), isPlain: hasPlainModel && hasPlainCores };
+  const hasFirstDevices = (await presentHardware(monitor)) === undefined;
+  return { flags: offered.filter((flag) => topology.flags?.includes(flag)), isPlain: hasPlainModel && hasPlainCores && hasFirstDevices };
 }

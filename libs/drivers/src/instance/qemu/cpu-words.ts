@@ -12,6 +12,8 @@ export interface CpuPlan {
   readonly accelerator: 'kvm' | 'tcg';
   readonly topology: Topology;
   readonly hardware: Pick<GuestHardware, 'isWindows'>;
+  /** Defined for a VM that resumes from saved state or a live migration. */
+  readonly layout?: object | undefined;
 }
 
 /** QEMU's options for the CPUs of a VM. Pure. */
@@ -28,7 +30,9 @@ export function cpuWords(plan: CpuPlan): Words {
 function cpuOption(plan: CpuPlan): string {
   const { spec, accelerator, topology } = plan;
   // On arm64 a guest has no virtualization extensions unless the machine type is given them.
-  const nesting = isFalse(spec.config['security.nesting']) && spec.architecture === 'x86_64' ? ['svm=off', 'vmx=off'] : [];
+  // A VM that resumes has it in its model, if it booted with it.
+  const nesting =
+    plan.layout === undefined && isFalse(spec.config['security.nesting']) && spec.architecture === 'x86_64' ? ['svm=off', 'vmx=off'] : [];
   const { model, properties } = parseCpuOption([topology.model ?? bootOption(plan), ...nesting].join(','));
   return formatCpuOption({ model: model === 'host' && accelerator === 'tcg' ? 'max' : model, properties });
 }

@@ -111,8 +111,8 @@ test.each([
   ['-kernel /srv/linux', '', 'own'],
   ['-drive if=pflash,format=raw,readonly=on,file=/srv/code', '', 'own'],
   ['-machine pflash0=code', '', 'own'],
-  ['-drive if=pflash,unit=1,file=/srv/vars', '[drive "qemu_nvram"]', 'secure'],
-  ['-drive if=pflash,unit=0,file=/srv/code', '[drive "qemu_firmware"]', 'secure'],
+  ['-drive if=pflash,unit=1,file=/srv/vars', '[drive][1]', 'secure'],
+  ['-drive if=pflash,unit=0,file=/srv/code', '[drive]', 'secure'],
   ['-drive if=none,file=/srv/disk', '', 'secure'],
 ])('raw.qemu "%s" with raw.qemu.conf "%s" means the firmware kind "%s"', (raw, conf, kind) => {
   expect(firmwareKind({ 'raw.qemu': raw, 'raw.qemu.conf': conf })).toBe(kind);

@@ -52,7 +52,7 @@ export function firmwareKind(config: Spec['config']): 'own' | 'bios' | 'secure' 
 function bringsFlash(words: readonly string[], conf: string): boolean {
   const isCode = (word: string): boolean =>
     word === '-pflash' || /(^|,)pflash0=/.test(word) || (/(^|,)if=pflash\b/.test(word) && !/(^|,)(unit|index)=1\b/.test(word));
-  return !/"qemu_(firmware|nvram)"/.test(conf) && words.some(isCode);
+  return !/\[\s*drive\s*\]/.test(conf) && words.some(isCode);
 }
 
 /**
@@ -82,8 +82,11 @@ export async function prepareFirmware({ architecture, config, volumePath }: Spec
   const build = (isOutdated ? undefined : fitting[0]) ?? best;
   const nvram = join(volumePath, basename(build.template));
   await writeStore(nvram, build, isOutdated ? undefined : store);
-  await rm(join(volumePath, NVRAM), { force: true });
-  await symlink(basename(nvram), join(volumePath, NVRAM));
+  // In one step: without the link, the next start would write a blank store.
+  const link = join(volumePath, `${NVRAM}.new`);
+  await rm(link, { force: true });
+  await symlink(basename(nvram), link);
+  await rename(link, join(volumePath, NVRAM));
   // Stores of other builds stay: LXD chooses its firmware by their names, if it gets the VM back.
   if (isOutdated && store.path !== nvram) await rm(store.path, { force: true });
   return { kind: 'uefi', code: build.code, nvram };

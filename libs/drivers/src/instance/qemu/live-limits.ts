@@ -109,7 +109,10 @@ export async function changeLimits(
 async function pinCpus(monitor: QmpClient, pins: readonly Pin[] | undefined, hostCpus: readonly number[]): Promise<void> {
   for (const [index, thread] of (await pluggedCpus(monitor)).entries()) {
     const own = pins === undefined ? hostCpus : [pins[index % pins.length]?.cpu ?? 0];
-    await runOk(['taskset', '-c', '-p', formatCpuset(own), String(thread['thread-id'])]);
+    await runOk(['taskset', '-c', '-p', formatCpuset(own), String(thread['thread-id'])]).catch(async (error: unknown) => {
+      // The guest may have released this CPU since it was listed.
+      if ((await pluggedCpus(monitor)).some((one) => one['thread-id'] === thread['thread-id'])) throw error;
+    });
   }
 }
 

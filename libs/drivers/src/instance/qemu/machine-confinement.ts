@@ -1,7 +1,15 @@
 import { createHash } from 'node:crypto';
 import { open, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { type ApparmorLack, lackOfOwnProfiles, loadProfile, profileText, rawRules, unloadProfile } from '../../host/apparmor.js';
+import {
+  type ApparmorLack,
+  lackOfOwnProfiles,
+  loadProfile,
+  profileText,
+  rawRules,
+  unloadProfile,
+  withoutProfile,
+} from '../../host/apparmor.js';
 import { findProgram } from '../../host/find-program.js';
 import { ifPresent } from '../../host/if-present.js';
 import { readNote, writeNote } from '../../host/note-file.js';
@@ -75,7 +83,7 @@ export class MachineConfinement {
    */
   async tpm(argv: Argv, state: string): Promise<Argv> {
     const program = (await lackOfOwnProfiles()) === undefined ? await findProgram(argv[0]) : undefined;
-    if (program === undefined) return argv;
+    if (program === undefined) return withoutProfile(argv);
     const rules = tpmRules(await realpath(program), await realpath(dirname(state)), await realpath(this.folder));
     if ((await readNote(this.note)) === undefined) await writeNote(this.note, { rules: [], text: '' } satisfies LoadedProfile);
     await loadProfile(profileText(this.nameOf('swtpm'), rules));

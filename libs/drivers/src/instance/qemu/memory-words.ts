@@ -8,8 +8,6 @@ import { device, json, listed, type Words } from './qemu-options.js';
 export interface MemoryPlan extends CpuPlan {
   readonly memoryBytes: number;
   readonly memorySlots: MemorySlots | undefined;
-  /** Defined for a VM that resumes from saved state or a live migration. */
-  readonly layout: object | undefined;
 }
 
 /** The properties of `-machine` that concern memory. A guest with several NUMA nodes gets its memory by `-numa` instead. */

@@ -102,7 +102,8 @@ export class PassedFunctions {
       if (virtualFunction !== undefined) await this.cards.prepare(parent, virtualFunction, hwaddr);
       await this.functions.take(found);
     }
-    const isVga = spec.kind === 'card' && (await this.tree.exists(`${PCI_DEVICES}/${main}/boot_vga`));
+    // VFIO has the VGA regions on x86 only.
+    const isVga = process.arch === 'x64' && spec.kind === 'card' && (await this.tree.exists(`${PCI_DEVICES}/${main}/boot_vga`));
     return addresses.map((address, index) => ({ device, index, source: { address }, isVga: isVga && index === 0 }));
   }
 

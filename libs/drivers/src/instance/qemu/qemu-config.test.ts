@@ -165,6 +165,14 @@ test('raw.qemu.conf changes, adds and removes options', () => {
   expect(() => commandOf(plan({ config: { 'raw.qemu.conf': '[memory]\nlarge' } }))).toThrow('expected key = value');
 });
 
+test('a [global] section changes one of ours by its index, or adds a whole property', () => {
+  const conf = '[global][1]\nvalue = "1"\n[global]\nICH9-LPC.noreboot = "off"\n[global]\ndriver = "a"\nproperty = "b"\nvalue = "c"';
+  expect(given(commandOf(plan({ config: { 'raw.qemu.conf': conf } })), '-global')).toEqual([
+    ...['driver=ICH9-LPC,property=disable_s3,value=1', 'driver=ICH9-LPC,property=disable_s4,value=1'],
+    ...['ICH9-LPC.noreboot=off', 'driver=a,property=b,value=c'],
+  ]);
+});
+
 test('raw.qemu is split as by a shell', () => {
   expect(rawArguments(` -a  'b c' "d \\" \\x" e\\ f '' `)).toEqual(['-a', 'b c', 'd " \\x', 'e f', '']);
   expect(rawArguments(undefined)).toEqual([]);

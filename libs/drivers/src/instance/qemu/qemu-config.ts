@@ -69,7 +69,8 @@ function machine(plan: QemuPlan, maySpawn: boolean): Words {
   const isX86 = spec.architecture === 'x86_64';
   const split = isTrue(spec.config['security.iommu']) ? { 'kernel-irqchip': 'split' } : {};
   // Under KVM an arm64 guest needs the version of the host's interrupt controller, and the default has room for eight CPUs only.
-  const board = isX86 ? split : { 'gic-version': 'max' };
+  const isOfFirstRelease = layout !== undefined && layout.hardware === undefined;
+  const board = isX86 ? split : isOfFirstRelease ? {} : { 'gic-version': 'max' };
   const global = (property: string, value: number): Words => listed('-global', '', { driver: 'ICH9-LPC', property, value });
   return [
     // The guest starts when everything else has succeeded.
@@ -102,7 +103,7 @@ function machine(plan: QemuPlan, maySpawn: boolean): Words {
     ...['-serial', 'chardev:console'],
     ...(hasSpice ? listed('-spice', '', { unix: true, addr: SOCKETS.screen, 'disable-ticketing': true, 'seamless-migration': true }) : []),
     // A VM that the first release started stays one, so that it can still migrate to members of that release.
-    ...(layout === undefined || layout.hardware !== undefined ? hardwareNote(hardware) : []),
+    ...(isOfFirstRelease ? [] : hardwareNote(hardware)),
     ...(layout === undefined ? [] : ['-incoming', 'defer']),
   ];
 }

@@ -48,7 +48,7 @@ export const optionOf = (group: string): string => OPTIONS[group] ?? `-${group}`
 
 /** A whole global property, or a drive that is no firmware, is an addition whatever its index. */
 const isAddition = ({ group, entries }: Section): boolean =>
-  (group === 'global' && entries.has('driver') && entries.has('property')) ||
+  (group === 'global' && ((entries.has('driver') && entries.has('property')) || [...entries.keys()].some((key) => key.includes('.')))) ||
   (group === 'drive' && (entries.get('if') ?? 'pflash') !== 'pflash');
 
 /** Applies `raw.qemu.conf` to the command line. A section without entries removes the option, a new one adds it. */

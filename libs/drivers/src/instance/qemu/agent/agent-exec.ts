@@ -1,6 +1,7 @@
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { PassThrough, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
 import { Fault } from '@incus/base/fault.js';
 import { integer, struct, text, textMap } from '@incus/api/go-json.schema.js';
@@ -15,7 +16,18 @@ const Started = struct<{ readonly id: string; readonly metadata: { readonly fds:
   metadata: struct<{ readonly fds: Record<string, string> }>({ fds: textMap }),
 });
 
-const Ended = struct<{ readonly err: string; readonly metadata: { readonly return: number } }>({
+interface Outcome {
+  readonly status_code: number;
+  readonly err: string;
+  readonly metadata: { readonly return: number };
+}
+
+/** Status codes of an operation that has not ended are 1xx. */
+const isUnderWay = ({ status_code: code }: Outcome): boolean => code >= 100 && code < 200;
+const POLL_MS = 100;
+
+const Ended = struct<Outcome>({
+  status_code: integer,
   err: text,
   metadata: struct<{ readonly return: number }>({ return: integer }),
 });
@@ -74,14 +86,22 @@ async function endOf(agent: AgentClient, id: string): Promise<number> {
   const path = `/1.0/operations/${encodeURIComponent(id)}`;
   const { err, metadata } = await agent
     .ask(Ended, 'GET', `${path}/wait`, { timeoutMs: 0 })
-    // An operation that failed answers with its error only.
-    .catch(() => agent.ask(Ended, 'GET', path))
+    // An operation that failed answers with its error only, and the agent of LXD 5.0 cannot wait.
+    .catch(() => pollUntilEnded(agent, path))
     .catch((cause: unknown) => {
       // In the words of the contract: the guest was stopped, or lost its agent.
       throw new Fault('internal', 'Disconnected', {}, { cause });
     });
   if (err !== '' && metadata.return !== 126 && metadata.return !== 127) throw new Fault('internal', err);
   return metadata.return;
+}
+
+async function pollUntilEnded(agent: AgentClient, path: string): Promise<Outcome> {
+  for (;;) {
+    const outcome = await agent.ask(Ended, 'GET', path);
+    if (!isUnderWay(outcome)) return outcome;
+    await pause(POLL_MS);
+  }
 }
 
 /** The output goes to files of the host, and the session has none. */

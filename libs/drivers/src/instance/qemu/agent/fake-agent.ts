@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { Duplex } from 'node:stream';
+import { setImmediate as turn } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { AgentIdentity } from './agent-identity.js';
 
@@ -29,6 +30,8 @@ export class FakeAgent {
   readonly events: unknown[] = [];
   /** Body of the last `PUT /1.0`. */
   connection: unknown;
+  /** False: as the agent of LXD 5.0, which has no route to wait for an operation. */
+  canWait = true;
   private readonly server: Server;
   private readonly upgrades = new WebSocketServer({ noServer: true });
   private readonly operations = new Map<string, Operation>();
@@ -63,6 +66,8 @@ export class FakeAgent {
     if (path === '/1.0/exec') return answer(this.begin(body as { command: string[]; interactive: boolean }));
     if (path === '/1.0/events') return answer(void this.events.push(body));
     if (operation !== undefined) {
+      if (!this.canWait && wait !== undefined) return refuse('not found');
+      if (!this.canWait && (await Promise.race([operation.ended, turn()])) === undefined) return answer({ status_code: 103 });
       const { status, error } = await operation.ended;
       return wait !== undefined && error !== '' ? refuse(error) : answer({ err: error, metadata: { return: status } });
     }

@@ -68,6 +68,18 @@ test('a command with a terminal gets its size and signals', async () => {
   expect(JSON.parse(await text(signalled.stdout))).toEqual({ command: 'signal', signal: 15 });
 });
 
+test('a command runs to its end with an agent that cannot wait for it', async () => {
+  await start();
+  guest.canWait = false;
+  const session = await agents.exec(spec, { ...REQUEST, command: ['control'] });
+  // The agent has been asked for the outcome by the time it answers two later requests.
+  for (let count = 0; count < 2; count++) await agents.isReady(spec);
+  expect(await Promise.race([session.exited, Promise.resolve('runs')])).toBe('runs');
+  session.signal(15);
+  expect(JSON.parse(await text(session.stdout))).toMatchObject({ signal: 15 });
+  expect(await session.exited).toBe(0);
+});
+
 test('recorded output goes to files of the host', async () => {
   await start();
   const output = { stdout: join(folder, 'out'), stderr: join(folder, 'err') };

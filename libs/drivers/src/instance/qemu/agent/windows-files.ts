@@ -27,6 +27,8 @@ $security.SetSecurityDescriptorSddlForm('D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)')
 if (Test-Path -LiteralPath $target) { throw "Could not remove $target" }
 [System.IO.Directory]::CreateDirectory($target, $security) | Out-Null
 Copy-Item -Path ($drive.DeviceID + '\*') -Destination $target -Exclude '*.ps1' -Recurse -Force
+# Every user could read the key on the CD-ROM. It is back at the next boot.
+(New-Object -ComObject Shell.Application).Namespace(17).ParseName($drive.DeviceID).InvokeVerb('Eject')
 
 if (-not $service) {
     $command = '"{0}" --service --secrets-location "{1}"' -f (Join-Path $target 'incus-agent.exe'), $target
