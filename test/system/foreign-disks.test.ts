@@ -121,6 +121,9 @@ test('disks and ISOs become volumes by their content', () => {
   incus(`storage volume import default ${folder}/SETUP.ISO setup`, stock);
   expect([holds('custom/default_one', data), holds('custom/default_two', data)]).toEqual([true, true]);
   expect(incus('storage volume list default -f csv -c nc').split('\n')).toEqual(expect.arrayContaining(['one,block', 'setup,iso']));
+  shell('head -c 100000 SETUP.ISO >cut.iso');
+  expect(refusal(`storage volume import default ${folder}/cut.iso cut`)).toContain('cut short');
+  expect(refusal(`storage volume import default ${dataVmdk} false --type=iso`)).toContain('not an ISO');
   expect(refusal(`storage volume import default ${folder}/junk junk`)).toContain('--type=disk');
   expect(refusal(`storage volume import default ${ova} shop`)).toContain('The OVA has 3 disks');
   expect(readdirSync(join(daemon.dir, 'backups')).filter((name) => name.startsWith('incus_'))).toEqual([]);

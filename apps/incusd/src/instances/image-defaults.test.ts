@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { withImageDefaults } from './image-defaults.js';
+import { withImageDefaults, withOwnDefaults } from './image-defaults.js';
 
 const BIOS = { 'defaults.security.csm': 'true', 'defaults.security.secureboot': 'false' };
 const DRIVE = { type: 'disk', source: 'cloud-init:config' };
@@ -25,4 +25,11 @@ test('the cloud-init drive is added unless the VM has one or declines it', () =>
   expect(applied(properties).devices).toEqual({ 'cloud-init': DRIVE });
   expect(applied(properties, {}, { devices: { seed: DRIVE } }).devices).toEqual({});
   expect(applied(properties, { 'image.requirements.cdrom_cloud_init': 'false' }).devices).toEqual({});
+});
+
+test('a published VM passes on its own firmware, not that of its former image', () => {
+  const bios = { os: 'Debian', 'defaults.security.csm': 'true', 'defaults.security.secureboot': 'false' };
+  const config = { 'security.secureboot': 'true', 'limits.cpu': '8' };
+  expect(withOwnDefaults(bios, config)).toEqual({ os: 'Debian', 'defaults.security.secureboot': 'true' });
+  expect(withOwnDefaults({ os: 'Debian' }, config)).toEqual({ os: 'Debian' });
 });

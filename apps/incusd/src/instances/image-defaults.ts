@@ -36,6 +36,14 @@ export function withImageDefaults<T extends Configured>(
   };
 }
 
+/** The properties of an image that is published from a VM: the defaults of its former image give way to what the VM has now. */
+export function withOwnDefaults(properties: ConfigMap, config: ConfigMap): ConfigMap {
+  if (!KEYS.some((key) => `defaults.${key}` in properties)) return properties;
+  const kept = Object.entries(properties).filter(([name]) => !KEYS.some((key) => name === `defaults.${key}`));
+  const wanted = KEYS.filter((key) => config[key] && (key.startsWith('security.') || `defaults.${key}` in properties));
+  return Object.fromEntries([...kept, ...wanted.map((key) => [`defaults.${key}`, config[key] ?? ''] as const)]);
+}
+
 /** The two keys of the firmware depend on each other: BIOS has no Secure Boot. */
 function contradicts(key: (typeof KEYS)[number], properties: ConfigMap, config: ConfigMap): boolean {
   if (key === 'security.csm') return isTrue(config['security.secureboot']);

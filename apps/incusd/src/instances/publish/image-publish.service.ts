@@ -19,6 +19,7 @@ import { compressionError, packImage, packSplitImage } from '@incus/drivers/imag
 import { METADATA_BYTES_MAX } from '@incus/drivers/image/templates.js';
 import { checkLayout } from '@incus/drivers/storage/layout-check.js';
 import type { Caller } from '../../access/caller.js';
+import { withOwnDefaults } from '../image-defaults.js';
 import { InstanceRuntime } from '../instance-runtime.js';
 import { instanceKey, rootPool } from '../instance-spec.js';
 import type { Operation } from '../../operations/operation.js';
@@ -136,7 +137,7 @@ export class ImagePublishService {
       architecture: architectureOf(instance.architecture),
       creation_date: Math.floor(Date.now() / 1000),
       expiry_date: isUnsetTimestamp(post.expires_at) ? (inherited?.expiry_date ?? 0) : Math.floor(Date.parse(post.expires_at) / 1000),
-      properties: { ...inherited?.properties, ...post.properties },
+      properties: { ...withOwnDefaults(inherited?.properties ?? {}, instance.expandedConfig), ...post.properties },
       templates: inherited?.templates ?? {},
     };
   }

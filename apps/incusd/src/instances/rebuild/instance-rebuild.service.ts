@@ -146,13 +146,11 @@ export class InstanceRebuildService {
   }
 }
 
-const FIRMWARE_KEYS = ['security.csm', 'security.secureboot'];
-
 /** A new generation, by which guests notice that they are not who they were. */
 function rebuiltConfig({ type, config }: InstanceRecord, image: SourceImage | undefined, map: string): ConfigMap {
-  // The firmware that the former image asked for may not boot the new one, which brings its own defaults.
+  // The BIOS that the former image asked for may not boot the new one, which brings its own defaults.
   const isOfFormerImage = (key: string): boolean =>
-    image !== undefined && FIRMWARE_KEYS.includes(key) && config[key] === config[`image.defaults.${key}`];
+    image !== undefined && key === 'security.csm' && config[key] === config[`image.defaults.${key}`];
   const kept = Object.entries(config).filter(
     ([key]) => !key.startsWith('image.') && key !== 'volatile.base_image' && !isOfFormerImage(key),
   );

@@ -22,6 +22,7 @@ import type { CheckedDisk } from '@incus/drivers/image/disk-check.js';
 import { type ConversionOptions, writeDisk } from '@incus/drivers/image/disk-image.js';
 import { type ForeignFile, openForeign, plainFileOf, probeForeign } from '@incus/drivers/image/foreign/foreign-file.js';
 import { Staging } from '@incus/drivers/image/foreign/staging.js';
+import { checkIso } from '@incus/drivers/image/iso-check.js';
 import { copyDisk } from '@incus/drivers/storage/disk-content.js';
 import { diskBytesOf, type VolumeDisk } from '@incus/drivers/storage/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
@@ -122,6 +123,7 @@ export class VolumeImportService {
   private async createFromIso(caller: Caller, target: Target, file: string, signal: AbortSignal): Promise<void> {
     const { size } = await stat(file);
     if (size === 0) throw new Fault('internal', 'Size cannot be zero');
+    await checkIso(file);
     const volume = { ...target, contentType: 'iso', config: { size: String(size) } } as const;
     await this.createFilled(caller, volume, signal, (to) => copyDisk(file, to, signal));
   }
