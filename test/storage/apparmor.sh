@@ -88,7 +88,7 @@ devices:
   root: {type: disk, pool: default, path: /, size: 16MiB}
 YAML
   incus start v2
-  incus move v2 --storage thin
+  incus move v2 --storage thin --quiet
   incus stop v2 --force
   incus config device add v2 shared disk source=/mnt/shared path=/mnt io.bus=9p
   incus config device add v2 fast disk source=/mnt/shared path=/srv

@@ -162,7 +162,7 @@ const diskServers = (): number =>
     qemuIo(all, 'read -P 1 1M 2M', 'root');
     qemuIo(all, 'read -P 2 1M 2M', 'data');
     expect(refusal('config device remove v1 data')).toContain(IN_USE);
-    ok('storage volume set pool data size=32MiB');
+    expect(refusal('storage volume set pool data size=32MiB')).toContain('exported by NBD');
     ok('config set v1 user.note=allowed');
     expect(refusal('stop v1 --stateful')).toContain('while an NBD client is connected');
     expect(await nbdRefusal('storage volume nbd pool data')).toContain(IN_USE);
@@ -170,6 +170,7 @@ const diskServers = (): number =>
     all.process.kill('SIGKILL');
     await expectNoExport();
     ok('start v1');
+    ok('storage volume set pool data size=32MiB');
     qemuIo(await listen('storage volume nbd pool data', stock), 'read -P 9 1M 1M');
     expect(await nbdRefusal(`storage volume nbd ${ROOT} --writable`)).toContain('requires the instance be stopped');
   });

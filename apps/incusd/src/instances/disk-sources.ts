@@ -11,17 +11,18 @@ import { attachedDisks, isDiskRequired } from './instance-spec.js';
 import { refuseWrappedFile } from '@incus/drivers/instance/qemu/wrapped-disks.js';
 
 /**
- * Paths of the host that new disks name must exist, unless the disk is optional. A VM takes only raw files.
+ * Paths of the host that new disks name must exist, unless the disk is optional.
  *
  * @param before Disks that stay as they are keep working without being looked at again.
+ * @param checksFormat For a VM, which takes only raw files.
  * @throws Fault `invalid`, naming the device.
  */
-export function requireHostPaths(devices: DevicesMap, before: DevicesMap, isVm = false): void {
+export function requireHostPaths(devices: DevicesMap, before: DevicesMap, checksFormat = false): void {
   for (const [name, device] of attachedDisks(devices)) {
     const { source = '', pool = '' } = device;
     if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
     // An optional source may be out of reach, which the start reports.
-    if (isVm && existsSync(source)) refuseWrappedFile(name, source);
+    if (checksFormat && existsSync(source)) refuseWrappedFile(name, source);
     if (isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
       throw faultFrom(
         `Failed add validation for device ${quote(name)}`,

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
+import { isRestrictedProject } from '@incus/api/project-restrictions.js';
 import { requireInstanceAllowed } from '@incus/db/admission/admission.js';
 import type { JudgedInstance } from '@incus/db/admission/judged.js';
 import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
@@ -55,7 +56,9 @@ export function admit(view: View, checks: Pick<ConfigChecks, 'instance' | 'chang
   }
   validate(checks, after, origin);
   if (together === undefined) requireVolumes(view, [{ before, after }]);
-  if (origin.isElsewhere !== true) requireHostPaths(after.expandedDevices, before?.expandedDevices ?? {}, after.type === 'virtual-machine');
+  // The daemon reads no file that a restricted client names before all restrictions are judged: there the start checks the format.
+  const readsFiles = after.type === 'virtual-machine' && !isRestrictedProject(getProject(view, after.project).config);
+  if (origin.isElsewhere !== true) requireHostPaths(after.expandedDevices, before?.expandedDevices ?? {}, readsFiles);
   // As in Incus, the addresses of a new instance are checked for duplicates when it starts, not when it is created.
   if (before !== undefined) refuseConflicts(view, before, { ...before, ...after, id: before.id }, origin);
 }

@@ -143,6 +143,8 @@ export class InstancePowerService {
 
   /** Whether the caller may cancel the change. */
   isCancellable(put: InstanceStatePut, instances: readonly InstanceRecord[]): boolean {
+    // The guest has the request by then, and an ephemeral instance that powers off by itself is deleted.
+    if (put.action === 'restart' && instances.some(({ ephemeral }) => ephemeral)) return false;
     return waitsForGuest(put) && instances.some(({ id }) => this.runtime.isActive(id));
   }
 

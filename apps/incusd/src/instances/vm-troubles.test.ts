@@ -99,6 +99,13 @@ describe('a VM in a full pool', () => {
   });
 });
 
+test('the restart of an ephemeral VM cannot be cancelled, because its shutdown would delete it', async () => {
+  await launch('brief', { ephemeral: true });
+  const answer = await ask('brief', 'restart');
+  expect(answer.metadata).toMatchObject({ may_cancel: false });
+  expect(await slice.outcome(answer)).toBe('');
+});
+
 test('a waiting stop can be cancelled, and a forced stop overtakes several restarts', async () => {
   await launch('deaf');
   const asked = jest.spyOn(driver, 'requestShutdown').mockResolvedValue();
@@ -202,6 +209,16 @@ describe('disks of the host', () => {
     await launch('wrapped', { devices: { data: { ...data, attached: 'false' } } });
     expect(disksOf('wrapped')).toEqual(['root']);
     expect(await patch('wrapped', { devices: { data } })).toContain('it is a qcow2 file');
+  });
+
+  test('a profile of a restricted project learns nothing about the files of the host', async () => {
+    await slice.ok('POST', '/1.0/projects', { name: 'tenant', config: { restricted: 'true', 'features.profiles': 'true' } });
+    const profile = '/1.0/profiles/default?project=tenant';
+    await slice.ok('PUT', profile, { devices: { root: ROOT } });
+    const vm = { name: 'guest', type: 'virtual-machine', source: { type: 'none' } };
+    expect(await result(slice.ask('POST', '/1.0/instances?project=tenant', vm))).toBe('');
+    const { error } = await slice.ask('PUT', profile, { devices: { root: ROOT, data: file('secret', 'QFI\xfb\0\0\0\x03') } });
+    expect([error === '', error.includes('qcow2')]).toEqual([false, false]);
   });
 
   test.each([

@@ -1,5 +1,5 @@
 /** Recognises the file formats of virtual disks by their signatures. File names count for nothing. */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 
 /**
@@ -67,15 +67,18 @@ export async function readEnds(file: string): Promise<FileEnds> {
 /** As {@link diskFormatOf}. A guest can write any signature into its own raw disk: never choose QEMU's driver for such a file by this. */
 export const detectDiskFormat = async (file: string): Promise<DiskFormat | undefined> => diskFormatOf(await readEnds(file));
 
-/** As {@link detectDiskFormat}, for checks that cannot wait. It reads two sectors. */
-export function detectDiskFormatSync(file: string): DiskFormat | undefined {
-  const descriptor = openSync(file, 'r');
+/** As {@link detectDiskFormat}, for checks that cannot wait. It reads at most two sectors, and only of a regular file. */
+export function detectDiskFormatSync(file: string, { withFooter = true } = {}): DiskFormat | undefined {
+  const descriptor = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
+    const found = fstatSync(descriptor);
+    // Files in /proc claim to be empty, and some of them block.
+    if (!found.isFile() || found.size === 0) return undefined;
     const sectorAt = (position: number): Buffer => {
       const sector = Buffer.alloc(SECTOR_BYTES);
       return sector.subarray(0, readSync(descriptor, sector, 0, SECTOR_BYTES, position));
     };
-    return diskFormatOf({ head: sectorAt(0), tail: sectorAt(Math.max(fstatSync(descriptor).size - SECTOR_BYTES, 0)) });
+    return diskFormatOf({ head: sectorAt(0), tail: withFooter ? sectorAt(Math.max(found.size - SECTOR_BYTES, 0)) : Buffer.alloc(0) });
   } finally {
     closeSync(descriptor);
   }

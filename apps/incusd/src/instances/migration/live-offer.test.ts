@@ -43,3 +43,8 @@ test('memory is accepted only when both the request and a valid offer say so', (
   expect(() => checkLiveOffer(peer, header(liveFields(VM)), undefined)).toThrow('does not say "live"');
   expect(() => checkLiveOffer(peer, header({ criu: CRIU_VM, liveHardware: '[' }), VM)).toThrow('invalid description');
 });
+
+test('a root disk of a different size is refused before anything is sent', () => {
+  const here = { ...VM, expandedDevices: { root: { ...VM.expandedDevices.root, size: '20GiB' } } };
+  expect(() => checkLiveOffer(peer, header(liveFields(VM)), here)).toThrow('the size of the root disk');
+});

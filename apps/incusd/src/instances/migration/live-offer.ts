@@ -5,6 +5,8 @@ import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { CRIU_VM, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { MigrationLink } from '../../volumes/migration/migration-link.js';
+import { parseByteSize } from '@incus/api/units.js';
+import { rootDisk } from '../instance-spec.js';
 
 /** What two servers agree on before a running VM is migrated. Nothing has been transferred or paused when one of them refuses. */
 
@@ -23,6 +25,7 @@ function hardwareOf({ expandedConfig: config, expandedDevices: devices }: Vm): C
     ...texts.map((key) => [key, config[key] ?? ''] as const),
     ...flags.map((key) => [key, String(isTrue(config[key]))] as const),
     ['security.secureboot', String(isTrueOrEmpty(config['security.secureboot']))] as const,
+    ['the size of the root disk', String(parseByteSize(rootDisk(devices)[1]['size'] || '0'))] as const,
     ...seen.map(([name, device]) => [`device "${name}"`, `${device['type']} ${device['io.bus'] ?? ''}`] as const),
   ]);
 }

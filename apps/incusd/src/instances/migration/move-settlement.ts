@@ -60,9 +60,10 @@ export class MoveSettlement {
     this.local.noteVolumeIntent(volume, { kind, value: token });
   }
 
-  /** Changes the token of a noted end, in one write. */
+  /** Changes the token of a noted end, in one write. It decides where a VM runs, so it must survive a power cut. */
   replace(end: MoveEnd, token: string): MoveEnd {
     this.note({ ...end, token });
+    this.local.checkpoint();
     if (token !== end.token) this.underway.delete(end.token);
     return { ...end, token };
   }

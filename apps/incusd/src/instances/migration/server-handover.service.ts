@@ -2,7 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findInstance, getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, getInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { isTrue } from '@incus/api/go-text.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle, InstanceSpec, LiveConnect } from '@incus/drivers/instance/driver.js';
 import { MEMORY } from '@incus/drivers/instance/qemu/live-transfer.js';
@@ -121,9 +122,11 @@ export class ServerHandover {
     const instance = this.instanceAt(volume);
     if (instance === undefined || notOurs(instance) !== token) return;
     await this.live.end(instance);
-    if (kind === 'arrival') await this.remover.removeAfterStop(undefined, instance);
-    // The client deletes the source of a move, and keeps that of a copy.
-    else await this.power.recordStop(undefined, { ...instance, ephemeral: false }, 'stop');
+    if (kind === 'arrival') return this.remover.removeAfterStop(undefined, instance);
+    // The client deletes the source of a move, and keeps that of a copy. That one must not boot beside the VM that has left.
+    if (isTrue(instance.expandedConfig['boot.autostart']))
+      await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { 'boot.autostart': 'false' }));
+    await this.power.recordStop(undefined, { ...instance, ephemeral: false }, 'stop');
   }
 
   private instanceAt({ project, name }: InstanceVolume): InstanceRecord | undefined {

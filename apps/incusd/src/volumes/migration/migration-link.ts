@@ -34,6 +34,7 @@ export class MigrationLink {
   private waiting: { resolve: (message: Buffer) => void; reject: (reason: Fault) => void } | undefined;
   private over: Fault | undefined;
   private stateSocket: WebSocket | undefined;
+  private opening: Promise<WebSocket> | undefined;
   private heartbeat: NodeJS.Timeout | undefined;
   private silence: NodeJS.Timeout | undefined;
 
@@ -41,6 +42,7 @@ export class MigrationLink {
     private readonly control: WebSocket,
     fs: WebSocket,
     private readonly openState: () => Promise<WebSocket>,
+    private readonly dials: boolean,
   ) {
     this.fs = new WebSocketChannel(fs);
     control.on('message', (data: RawData, isBinary: boolean) => this.arrived(data as Buffer, isBinary));
@@ -57,13 +59,13 @@ export class MigrationLink {
       return socket;
     };
     const [control, fs] = await Promise.all([accepted('control'), accepted('fs')]);
-    return new MigrationLink(control, fs, () => accepted(STATE_LINK));
+    return new MigrationLink(control, fs, () => accepted(STATE_LINK), false);
   }
 
   static async dial(other: DialledOperation): Promise<MigrationLink> {
     const control = await dial(other, 'control');
     try {
-      return new MigrationLink(control, await dial(other, 'fs'), () => dial(other, STATE_LINK));
+      return new MigrationLink(control, await dial(other, 'fs'), () => dial(other, STATE_LINK), true);
     } catch (error) {
       control.terminate();
       throw error;
@@ -72,10 +74,17 @@ export class MigrationLink {
 
   /** The connection for the memory, once. Stock servers open it only after the headers. */
   async state(): Promise<WebSocket> {
-    this.stateSocket = await this.openState();
-    if (this.over !== undefined) this.stateSocket.terminate();
+    const socket = await this.openOnce();
     this.requireOpen();
-    return this.stateSocket;
+    return socket;
+  }
+
+  private openOnce(): Promise<WebSocket> {
+    this.opening ??= this.openState().then((socket) => {
+      if (this.over !== undefined) socket.terminate();
+      return (this.stateSocket = socket);
+    });
+    return this.opening;
   }
 
   /**
@@ -84,6 +93,8 @@ export class MigrationLink {
    */
   watch(): void {
     this.requireOpen();
+    // The other side waits for it for a short time only, and creating a volume may take long. `state` reports a failure.
+    if (this.dials) this.openOnce().catch(() => undefined);
     const lost = new Fault('unavailable', `The other server has not responded for ${SILENCE_MS / 1000} seconds`);
     this.heartbeat = setInterval(() => this.control.send(Buffer.alloc(0)), HEARTBEAT_MS).unref();
     this.silence = setTimeout(() => this.abort(lost), SILENCE_MS).unref();

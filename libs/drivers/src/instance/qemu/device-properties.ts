@@ -71,6 +71,8 @@ export function withSavedProperties(words: Words, saved: SavedDevices & { readon
     return [...withEntries(option, new Map(values.map(([key, value]) => [key, String(value)]))), ...hubs];
   });
   if (missing.size > 0)
-    throw invalid(`Devices were removed since the VM was saved (${[...missing].join(', ')}). Add them again, or start with --stateless`);
+    throw invalid(
+      `Devices were removed since the VM was saved (${[...missing].join(', ')}). Add or attach them again, or start with --stateless`,
+    );
   return restored;
 }

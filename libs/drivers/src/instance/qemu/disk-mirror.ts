@@ -9,7 +9,7 @@ import { untilReadable } from '../../host/stream-bytes.js';
 import { bytesOfDisk } from '../../storage/disk-file.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec, LiveConnect, LiveOrder } from '../driver.js';
-import { blockJobs, findBlockJob, untilReady } from './block-jobs.js';
+import { blockJobs, findBlockJob, mirrorUntilReady } from './block-jobs.js';
 import { currentNode } from './disk-switch.js';
 import { MirrorTarget } from './nbd/mirror-target.js';
 import { nodeName } from './qemu-names.js';
@@ -74,12 +74,8 @@ export class DiskMirrors {
     } finally {
       taken.close();
     }
-    await this.monitor.run('blockdev-mirror', {
-      ...{ 'job-id': node, device: await currentNode(this.monitor, nodeName(device)), target: node, sync: 'full' },
-      // The guest cannot write faster than the target follows: so this ends.
-      ...{ 'copy-mode': 'write-blocking', 'on-source-error': 'report', 'on-target-error': 'report' },
-    });
-    await untilReady(this.monitor, node, order, { what: 'transfer', reason: 'the connection to the target ended' });
+    const mirror = { 'job-id': node, device: await currentNode(this.monitor, nodeName(device)), target: node, sync: 'full' };
+    await mirrorUntilReady(this.monitor, mirror, order, { what: 'transfer', reason: 'the connection to the target ended' });
   }
 
   /** The guest stands still: the target's disks are complete. @throws Fault when one is not */

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from '../disk.js';
 import type { InstanceSpec, LiveOrder } from '../driver.js';
-import { blockJobs, findBlockJob, untilReady } from './block-jobs.js';
+import { blockJobs, findBlockJob, mirrorUntilReady } from './block-jobs.js';
 import { prepareFirmware } from './firmware.js';
 import { MirrorTarget } from './nbd/mirror-target.js';
 import type { QmpClient } from './qmp-client.js';
@@ -70,13 +70,9 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: Ins
     for (const { node, disk } of disks) {
       const nodes = await addOtherNode(monitor, node, disk);
       const id = jobOf(after.volumePath, node);
-      const join = async (sync: 'full' | 'none'): Promise<void> => {
-        await monitor.run('blockdev-mirror', {
-          ...{ 'job-id': id, ...nodes, sync, 'copy-mode': 'write-blocking' },
-          ...{ 'on-source-error': 'report', 'on-target-error': 'report' },
-        });
-        await untilReady(monitor, id, { ...order, onProgress: () => undefined }, { what: 'copy', reason: 'is there room in the pool?' });
-      };
+      const words = { what: 'copy', reason: 'is there room in the pool?' };
+      const join = (sync: 'full' | 'none'): Promise<void> =>
+        mirrorUntilReady(monitor, { 'job-id': id, ...nodes, sync }, { ...order, onProgress: () => undefined }, words);
       if (node === NVRAM_NODE) await join('full');
       else {
         const target = await MirrorTarget.open(disk.path, { isBlank: false, signal: order.signal });

@@ -10,16 +10,19 @@ import type { DiskSpec } from '../disk.js';
  * Block devices are not examined.
  * @throws Fault `invalid`
  */
-export function refuseWrappedFile(device: string, path: string): void {
-  const format = statSync(path, { throwIfNoEntry: false })?.isFile() === true ? detectDiskFormatSync(path) : undefined;
+export function refuseWrappedFile(device: string, path: string, options?: { readonly withFooter: boolean }): void {
+  const format = statSync(path, { throwIfNoEntry: false })?.isFile() === true ? detectDiskFormatSync(path, options) : undefined;
   if (format === undefined) return;
   throw invalid(
     `Disk ${quote(device)} cannot use ${quote(path)}: it is a ${format} file, and only raw files can be attached. Convert it with "incus storage volume import POOL FILE NAME", and attach that volume. If it is a raw disk whose guest wrote this header, attach it as a loop device`,
   );
 }
 
-/** As {@link refuseWrappedFile}. Volumes of pools are always raw, whatever their guests wrote. */
+/**
+ * As {@link refuseWrappedFile}, for disks that are configured already. Volumes of pools are always raw, whatever their guests wrote,
+ * and a fixed VHD works as a raw disk.
+ */
 export function refuseWrappedDisks(disks: readonly DiskSpec[]): void {
   for (const { device, source, isOwn, isVolume } of disks)
-    if ('path' in source && isOwn !== true && isVolume !== true) refuseWrappedFile(device, source.path);
+    if ('path' in source && isOwn !== true && isVolume !== true) refuseWrappedFile(device, source.path, { withFooter: false });
 }
