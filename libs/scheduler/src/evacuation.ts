@@ -98,7 +98,7 @@ function ownMode(instance: MovableInstance): Wanted {
 interface Wanted {
   readonly mode: EvacuationMode;
   readonly reason: string;
-  /** Nobody asked for live migration by name: where no member has the CPU for it, the instance is stopped, moved and started. */
+  /** Live migration was not requested explicitly: if no member has the CPU for it, the instance is stopped, moved and started. */
   readonly mayRestart?: true;
 }
 

@@ -95,7 +95,7 @@ export class ImageDownloads {
     });
   }
 
-  /** The file at a URL, whose hash nobody has stated: `wanted.name` is empty. @throws Fault */
+  /** Downloads a URL without a known hash, so `wanted.name` is empty. @throws Fault */
   async obtainUnverified(actor: Actor, wanted: WantedImage, operation: Operation, signal: AbortSignal): Promise<DownloadedImage> {
     if (!unverifiedDownloadsAllowed((await this.store.read((view) => getProject(view, actor.project))).config))
       throw new Fault(

@@ -10,7 +10,7 @@ export interface StagingOptions {
   readonly folder: string;
   /** Most bytes that unpacked files may take; undefined: the project has no limit. */
   readonly bytesMax?: number | undefined;
-  /** @param share From 0 to 1, for each step anew. */
+  /** @param share From 0 to 1; it starts at 0 for each step. */
   readonly onProgress?: (step: string, share: number) => void;
   readonly signal?: AbortSignal | undefined;
 }

@@ -37,7 +37,7 @@ export const isHostModel = (model: string): boolean => model === 'host' || model
 export function withSameFlags(booted: string, flags: readonly string[], { offered, known }: HostFlags): string {
   const { model, properties } = parseCpuOption(booted);
   const had = new Set(flags);
-  // This version of QEMU may not know a flag that the last one was told about, and that the VM did not have.
+  // The previous QEMU may have been given a flag that the VM did not get, and that this version does not know.
   const kept = [...properties].filter(([name, value]) => known.has(name) || (value !== 'on' && value !== 'off'));
   const gained = offered.filter((flag) => !had.has(flag)).map((flag) => [flag, 'off'] as const);
   return formatCpuOption({ model, properties: new Map([...kept, ...gained]) });

@@ -187,7 +187,7 @@ export class QemuDriver
   }
 
   async hostCpu(): Promise<HostCpu | undefined> {
-    return hostCpuOf((this.host ??= await lookAtQemu()));
+    return hostCpuOf((this.host ??= await lookAtQemu(this.architecture)));
   }
 
   async runningCpu(spec: InstanceSpec): Promise<RunningCpu> {
