@@ -12,13 +12,50 @@ const may = {
   'apps/incusd': ['libs', 'proto/generated'],
   'test/conformance': ['libs/base', 'libs/api', 'libs/client', 'test/fixtures'],
 };
-/** The daemon's features from the lowest to the highest: each may import those before it. A new folder needs a place here. */
-const features = [
-  ...['config', 'access', 'member', 'http', 'events', 'operations', 'warnings', 'files', 'volumes', 'web-pages'],
-  ...['networks', 'storage', 'drivers', 'images', 'instances', 'profiles', 'projects', 'server', 'certificates', 'identity', 'audit'],
-  ...['cluster', 'guest-api', 'evacuation', 'healing', 'metrics', 'cluster-log', 'metadata', 'takeover'],
-];
-const folderOf = (feature) => `^apps/incusd/src/${feature}/`;
+/**
+ * The subdirectories of each directory, from the lowest to the highest: each may import those before it. A new one needs a place here.
+ * Files that lie directly in such a directory are its contracts or put its parts together, and have no place in the order.
+ */
+const orders = {
+  'apps/incus/src': 'output config cli input completion ssh commands program quick',
+  'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
+    instances profiles projects server certificates identity audit cluster guest-api evacuation healing metrics cluster-log metadata
+    takeover`,
+  'apps/incusd/src/cluster': 'log members groups join peers recovery',
+  'apps/incusd/src/instances': `core id-maps devices admission spec placement guest listing intents lifecycle update create rebuild
+    backups snapshots migration startup recover logs access console exec files metadata nbd nvram debug publish`,
+  'apps/incusd/src/instances/devices': 'host disk nic proxy',
+  'libs/api/src': 'values filter host access images instances devices networks projects storage cluster server',
+  'libs/client/src': 'resources web simplestreams',
+  'libs/cluster/src': 'ports raft runtime memory',
+  'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
+  'libs/drivers/src': 'host disk documents sftp ovsdb network image storage instance',
+  'libs/drivers/src/instance': 'lease nics proxies lxc qemu fake',
+  'libs/drivers/src/instance/qemu': 'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration',
+  'libs/drivers/src/network': 'links addresses config firewall bridge parent ovn fake',
+  'libs/drivers/src/storage': 'transport dir btrfs zfs lvm fake',
+  'libs/scheduler/src': 'starlark',
+};
+function orderRules([directory, order]) {
+  const names = order.split(/\s+/);
+  const paths = names.map((name) => `^${directory}/${name}/`);
+  // Within a feature of the daemon, controllers and modules are on top of everything: only modules import them.
+  const exempt = directory.startsWith('apps/incusd/src/') ? '[.](test|controller|module)[.]ts$' : '[.]test[.]ts$';
+  return [
+    ...names.slice(0, -1).map((name, index) => ({
+      severity: 'error',
+      name: `${directory}/${name} imports only directories below it`,
+      from: { path: paths[index], pathNot: exempt },
+      to: { path: paths.slice(index + 1) },
+    })),
+    {
+      severity: 'error',
+      name: `each directory in ${directory} has a place`,
+      from: { path: `^${directory}/[^/]+/`, pathNot: paths },
+      to: {},
+    },
+  ];
+}
 const npmOnlyIn = {
   typeorm: '^libs/db/',
   'better-sqlite3': '^libs/db/',
@@ -53,17 +90,12 @@ export default {
       from: { path: inTree, pathNot: ['^libs/drivers/src/host/', '^apps/incus/', '^test/', '^tools/', '[.]test[.]ts$'] },
       to: { path: '^(node:)?child_process$' },
     },
-    ...features.map((feature, index) => ({
-      severity: 'error',
-      name: `${feature} is below other features`,
-      from: { path: folderOf(feature), pathNot: '[.]test[.]ts$' },
-      to: { path: [...features.slice(index + 1).map(folderOf), '^apps/incusd/src/(main|application|daemon[.]module|start-order)[.]ts$'] },
-    })),
+    ...Object.entries(orders).flatMap(orderRules),
     {
       severity: 'error',
-      name: 'each folder of the daemon has a place among the features',
-      from: { path: '^apps/incusd/src/[^/]+/', pathNot: features.map(folderOf) },
-      to: {},
+      name: 'features do not import what puts the daemon together',
+      from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
+      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order)[.]ts$' },
     },
     {
       severity: 'error',

@@ -11,8 +11,8 @@ const { FEATURES } = await import(join(root, 'apps/incusd/dist/daemon.module.js'
 const { servedRoutes, unnamed } = await import(join(root, 'apps/incusd/dist/http/served-routes.js'));
 const { SERVED_UPGRADES } = await import(join(root, 'apps/incusd/dist/http/served-upgrades.js'));
 const { supportedExtensions } = await import(join(root, 'apps/incusd/dist/server/supported-extensions.js'));
-const { CONTRACT } = await import(join(root, 'libs/api/dist/contract.generated.js'));
-const { API_EXTENSIONS } = await import(join(root, 'libs/api/dist/extensions.js'));
+const { CONTRACT } = await import(join(root, 'libs/api/dist/server/contract.generated.js'));
+const { API_EXTENSIONS } = await import(join(root, 'libs/api/dist/server/extensions.js'));
 
 const served = new Set([...servedRoutes(FEATURES), ...SERVED_UPGRADES.map(unnamed)]);
 const rows = CONTRACT.map((route) => ({ ...route, isServed: served.has(`${route.method} ${unnamed(route.path)}`) }));

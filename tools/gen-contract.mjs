@@ -1,5 +1,5 @@
 /**
- * Writes libs/api/src/contract.generated.ts from tools/data/contract.tsv.
+ * Writes libs/api/src/server/contract.generated.ts from tools/data/contract.tsv.
  *
  *   node tools/gen-contract.mjs           writes it
  *   node tools/gen-contract.mjs --check   fails if the file in git is out of date
@@ -12,7 +12,7 @@ import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 const source = join(root, 'tools/data/contract.tsv');
-const target = join(root, 'libs/api/src/contract.generated.ts');
+const target = join(root, 'libs/api/src/server/contract.generated.ts');
 
 const [header, ...lines] = readFileSync(source, 'utf8').replace(/\n$/, '').split('\n');
 const columns = header.split('\t');
@@ -60,7 +60,7 @@ ${rows.map(route).join('\n')}
 
 if (process.argv.includes('--check')) {
   if (readFileSync(target, 'utf8') !== output) {
-    console.error('libs/api/src/contract.generated.ts is out of date: run node tools/gen-contract.mjs');
+    console.error('libs/api/src/server/contract.generated.ts is out of date: run node tools/gen-contract.mjs');
     process.exitCode = 1;
   }
 } else {

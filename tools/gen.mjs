@@ -6,7 +6,7 @@ import { join } from 'node:path';
 const root = join(import.meta.dirname, '..');
 const check = process.argv.includes('--check');
 const GENERATORS = [
-  { script: 'tools/gen-contract.mjs', outputs: ['libs/api/src/contract.generated.ts'] },
+  { script: 'tools/gen-contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
   { script: 'tools/gen-compatibility.mjs', outputs: ['docs/compatibility.md'] },
   { script: 'tools/gen-configuration.mjs', outputs: ['docs/configuration.md'] },
   { script: 'tools/gen-conformance.mjs', outputs: ['docs/conformance.md'] },

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { until } from '../fixtures/until.js';
 import type { DaemonGroup } from '../harness/daemons/daemon-group.js';
 import { leaderAndFollower } from './cluster-load.js';

@@ -1,4 +1,4 @@
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import type { DaemonGroup } from '../harness/daemons/daemon-group.js';
 
 const PATIENCE_MS = 120_000;

@@ -1,4 +1,4 @@
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import type { DaemonGroup, Machine } from '../harness/daemons/daemon-group.js';
 import { callers, type Measured } from './store-measure.js';
 

@@ -1,5 +1,5 @@
 /** One request for each list that a user can make long. */
-import { LIST_LIMITS } from '@incus/api/list-limits.js';
+import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
 
 export type ApiRequest = readonly [method: string, path: string, body?: unknown];
 

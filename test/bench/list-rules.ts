@@ -1,10 +1,10 @@
 /** The rules that long lists become in nftables and OVN. A daemon with fake drivers never computes them. */
-import { LIST_LIMITS } from '@incus/api/list-limits.js';
+import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
 import { natRuleset } from '@incus/drivers/instance/proxies/proxy-nat.js';
-import { addressSetsRuleset } from '@incus/drivers/network/address-sets.js';
+import { addressSetsRuleset } from '@incus/drivers/network/firewall/address-sets.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
-import { parseIp } from '@incus/drivers/network/ip-address.js';
-import { rulesetOf } from '@incus/drivers/network/nft-network.js';
+import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { rulesetOf } from '@incus/drivers/network/firewall/nft-network.js';
 import { checkBalancer } from '@incus/drivers/network/ovn/balancer-rules.js';
 import { ruleRows } from '@incus/drivers/network/ovn/ovn-acl-rows.js';
 import { balancerRows } from '@incus/drivers/network/ovn/ovn-balancer-rows.js';

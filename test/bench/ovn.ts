@@ -9,7 +9,7 @@ import { cpus, loadavg } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { stockDaemon } from '../fixtures/daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
 import { ROOT } from '../harness/root.js';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
-import type { MachineFiles } from '../fixtures/machine.js';
+import type { VmFiles } from '../fixtures/machine.js';
 
 /** Adds the programs that pages run in containers to the BusyBox tree, and packs it as a split image. */
 const PACK = `
@@ -15,7 +15,7 @@ mksquashfs tree/rootfs rootfs.squashfs -quiet -no-progress -comp lz4`;
  * Fills a directory with a simplestreams tree that stands in for `images:`. `debian/12` is BusyBox there, as container and as VM.
  * The directory also has `image.tar.xz`, a unified image.
  */
-export async function writeImageServer(dir: string, machine: MachineFiles): Promise<void> {
+export async function writeImageServer(dir: string, machine: VmFiles): Promise<void> {
   await networkedBusyboxImage(dir);
   execFileSync('sh', ['-ec', PACK], { cwd: dir });
   copyFileSync(machine.rootfs, join(dir, 'disk.qcow2'));

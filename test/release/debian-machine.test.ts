@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import type { InstanceState } from '@incus/api/instance-state.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { type Client, stockClient, TestDaemon } from '../fixtures/daemon.js';
 import { machineFiles, spiceHello } from '../fixtures/machine.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';

@@ -4,7 +4,7 @@ import { mkdir, open, readFile, rm, truncate, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { BtrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
-import { diskIn } from '@incus/drivers/storage/disk-file.js';
+import { diskIn } from '@incus/drivers/disk/disk-file.js';
 import { DirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
 import type { ImageFiles, PoolSpec, SnapshotRef, StorageDriver, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { ZfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';

@@ -6,7 +6,7 @@ import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CUSTOM_DISK_LAYOUT, MACHINE_LAYOUT, packedParts, unpackParts } from '@incus/drivers/image/backup-layout.js';
 import { packBackup } from '@incus/drivers/image/backup-pack.js';
-import { diskBytesIn, holdsDisk } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesIn, holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { ImageFiles, VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { diskType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { channelPair } from '../fixtures/channel-pair.js';

@@ -3,8 +3,8 @@ import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { BridgeDriver } from '@incus/drivers/network/bridge.driver.js';
-import { applyNicFilter, clearNicFilters } from '@incus/drivers/network/nic-filter.js';
+import { BridgeDriver } from '@incus/drivers/network/bridge/bridge.driver.js';
+import { applyNicFilter, clearNicFilters } from '@incus/drivers/network/firewall/nic-filter.js';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
 
 /** Real bridges, dnsmasq and nftables, on names of this run only. Needs root. */

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ClusterMember } from '@incus/api/cluster.js';
-import type { Instance } from '@incus/api/instance.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { isRunning, signalProcess } from '@incus/drivers/host/detached.js';
 import { readRunRecord } from '@incus/drivers/instance/run-record.js';
 import { until } from '../fixtures/until.js';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { AuditRecord } from '@incus/api/audit.js';
+import type { AuditRecord } from '@incus/api/access/audit.js';
 import { WebSocket } from 'ws';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { until } from '../fixtures/until.js';

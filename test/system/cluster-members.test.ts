@@ -1,7 +1,7 @@
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { EventLifecycle } from '@incus/api/event.js';
+import type { EventLifecycle } from '@incus/api/server/event.js';
 import { connect } from '@incus/client/connect.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { freeClusterPort } from '../fixtures/free-port.js';

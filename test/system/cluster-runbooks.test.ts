@@ -3,7 +3,7 @@ import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFile
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
-import type { Server } from '@incus/api/server.js';
+import type { Server } from '@incus/api/server/server.js';
 import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { freeClusterPort } from '../fixtures/free-port.js';

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { request } from 'node:https';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { until } from '../fixtures/until.js';

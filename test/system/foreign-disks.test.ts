@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { stockClient, TestDaemon } from '../fixtures/daemon.js';
 import { converted, DISK_BYTES, packOva, rawDisk } from '../fixtures/images/foreign-disks.js';
 

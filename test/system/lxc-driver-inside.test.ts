@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { InstanceHandle, InstanceSpec, MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
-import { SftpClient } from '@incus/drivers/instance/sftp-client.js';
+import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { bed, hostCommand, request, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
 
 // Whatever waits has a deadline of its own; this one is for a machine with other work to do.

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
 import { inspectProcess } from '@incus/drivers/host/detached.js';
 import { closeProcessBroker } from '@incus/drivers/host/process.js';
-import { SftpClient } from '@incus/drivers/instance/sftp-client.js';
+import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import {
   bed,
   groupsNamed,

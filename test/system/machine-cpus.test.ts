@@ -10,15 +10,21 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals';
 import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
 import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
-import { hostFlags, requireSameCpu } from '@incus/drivers/instance/qemu/cpu-flags.js';
-import { presentTopology, runningCpuOf, type Topology, topologyOf, TopologySchema } from '@incus/drivers/instance/qemu/cpu-topology.js';
-import { cpuWords } from '@incus/drivers/instance/qemu/cpu-words.js';
-import { setCpus } from '@incus/drivers/instance/qemu/live-limits.js';
-import { presentMemory, setMemory } from '@incus/drivers/instance/qemu/machine-memory.js';
-import { machineMemory, memoryWords } from '@incus/drivers/instance/qemu/memory-words.js';
-import type { QemuHost } from '@incus/drivers/instance/qemu/qemu-host.js';
-import { listed } from '@incus/drivers/instance/qemu/qemu-options.js';
-import { QmpClient } from '@incus/drivers/instance/qemu/qmp-client.js';
+import { hostFlags, requireSameCpu } from '@incus/drivers/instance/qemu/hardware/cpu-flags.js';
+import {
+  presentTopology,
+  runningCpuOf,
+  type Topology,
+  topologyOf,
+  TopologySchema,
+} from '@incus/drivers/instance/qemu/hardware/cpu-topology.js';
+import { cpuWords } from '@incus/drivers/instance/qemu/command-line/cpu-options.js';
+import { setCpus } from '@incus/drivers/instance/qemu/hotplug/live-limits.js';
+import { presentMemory, setMemory } from '@incus/drivers/instance/qemu/hardware/vm-memory.js';
+import { machineMemory, memoryWords } from '@incus/drivers/instance/qemu/command-line/memory-options.js';
+import type { QemuHost } from '@incus/drivers/instance/qemu/host/qemu-host.js';
+import { listed } from '@incus/drivers/instance/qemu/options/qemu-options.js';
+import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { machinesAreUsable } from '../fixtures/machine.js';
 import { TWO_SOCKETS, twoSocketTree } from '../fixtures/two-sockets.js';
 import { until } from '../fixtures/until.js';

@@ -159,7 +159,7 @@ test('a bridge and new interfaces follow the pattern for MAC addresses; snooping
 });
 
 test('a firewall that drops what is forwarded is found, and is no more once it lets the bridge through', () => {
-  const module = join(import.meta.dirname, '../../libs/drivers/dist/network/blocked-forwarding.js');
+  const module = join(import.meta.dirname, '../../libs/drivers/dist/network/bridge/blocked-forwarding.js');
   const script = `import { blockedForwarding } from ${JSON.stringify(module)};
     const config = { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'fd42::1/64' };
     console.log(JSON.stringify([...(await blockedForwarding([{ id: 1, name: 'br0', config }])).values()].flat().map(({ chain }) => chain)));

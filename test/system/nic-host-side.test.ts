@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { NicSpec } from '@incus/drivers/instance/driver.js';
-import { MachineNics } from '@incus/drivers/instance/qemu/machine-nics.js';
+import { VmNics } from '@incus/drivers/instance/qemu/hotplug/vm-nics.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 
@@ -64,7 +64,7 @@ test('a container whose host_name is taken leaves the interface of the host alon
 });
 
 test('the tap device of a VM ignores router advertisements, and takes no name that the host has', async () => {
-  const nics = new MachineNics(work, '.');
+  const nics = new VmNics(work, '.');
   const options = { isInKernel: false, firstDescriptor: 3, queuesOf: () => 2, isArriving: false };
   const nic: NicSpec = {
     device: 'n',

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
 import { until } from '../fixtures/until.js';

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { type Flavour, stockClient, stockDaemon, type TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { launchOnOvn, startOvnDaemon, UPLINK } from '../fixtures/ovn-daemon.js';

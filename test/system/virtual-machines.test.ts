@@ -24,12 +24,12 @@ import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import type { DiskSpec } from '@incus/drivers/instance/disk.js';
-import { duplexPair } from '@incus/drivers/instance/fake/duplex-pair.js';
+import { duplexPair } from '@incus/drivers/sftp/duplex-pair.js';
 import type { ExecRequest, InstanceHandle, InstanceSpec, MountSpec, NicSpec, StopTarget } from '@incus/drivers/instance/driver.js';
 import type { ProxySpec } from '@incus/drivers/instance/proxies/proxy.js';
 import { StockAgents } from '@incus/drivers/instance/qemu/agent/stock-agents.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
-import { SftpClient } from '@incus/drivers/instance/sftp-client.js';
+import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
 import { until } from '../fixtures/until.js';
 
@@ -337,8 +337,8 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     // Nobody has decided yet where it runs: it stands still at both ends, and can go on at either.
     expect(await Promise.all([driver.isFrozen(spec), other.isFrozen(spec)])).toEqual([true, true]);
     await expect(driver.unfreeze(spec)).rejects.toThrow('The instance is being moved');
-    handle = (await other.goOnHere(spec)) as InstanceHandle;
-    await driver.endHere(spec);
+    handle = (await other.resumeLocally(spec)) as InstanceHandle;
+    await driver.endLocally(spec);
     expect(stops).toEqual([]);
     await driver.forget(spec);
     await driver.close();

@@ -1,4 +1,4 @@
-import { report, run } from './cli/run.js';
+import { report, run } from './program/run.js';
 
 run(process.argv.slice(2)).then(
   (code) => process.exit(code),

@@ -4,7 +4,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { TrustStore } from './access/trust.js';
 import { CertificatesModule } from './certificates/certificates.module.js';
 import { ClusterModule } from './cluster/cluster.module.js';
-import { type MemberLogs, MemberLogsOf } from './cluster/member-log.js';
+import { type MemberLogs, MemberLogsOf } from './cluster/log/member-log.js';
 import { type Peers, PeersOf } from './member/peers.js';
 import { type ThisMember, ThisMemberOf } from './member/this-member.js';
 import { Settings } from './config/settings.js';

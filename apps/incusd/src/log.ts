@@ -1,5 +1,5 @@
 import { pino, type Logger } from 'pino';
-import type { EventLogging } from '@incus/api/event.js';
+import type { EventLogging } from '@incus/api/server/event.js';
 import { port } from './port.js';
 import type { Settings } from './config/settings.js';
 

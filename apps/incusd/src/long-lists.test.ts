@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { LIST_LIMITS } from '@incus/api/list-limits.js';
+import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
 import { getAuthGroup, updateAuthGroup } from '@incus/db/repositories/auth-groups.repository.js';
 import { DaemonSlice } from '../../../test/fixtures/daemon-slice.js';
 

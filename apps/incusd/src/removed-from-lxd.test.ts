@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Server } from '@incus/api/server.js';
+import type { Server } from '@incus/api/server/server.js';
 import { DaemonSlice } from '../../../test/fixtures/daemon-slice.js';
 
 /** What Incus 0.1 took away from LXD stays away, and whoever still asks for it is told what there is instead. */

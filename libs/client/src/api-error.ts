@@ -1,5 +1,5 @@
-import type { Envelope } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Envelope } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 
 /** What went wrong, for programs to decide by. Only `unavailable` and `unreachable` are worth trying again. */
 export type ErrorCode =

@@ -1,4 +1,4 @@
-import type { Envelope } from '@incus/api/envelope.js';
+import type { Envelope } from '@incus/api/values/envelope.js';
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 

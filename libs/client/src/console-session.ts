@@ -1,4 +1,4 @@
-import type { InstanceConsolePost } from '@incus/api/instance-console.js';
+import type { InstanceConsolePost } from '@incus/api/instances/instance-console.js';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { ExecControl } from './exec-session.js';
 import type { IncusClient } from './incus-client.js';

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Event, EventLifecycle, EventLogging, EventType } from '@incus/api/event.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Event, EventLifecycle, EventLogging, EventType } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { ApiError, EventsLostError } from './api-error.js';
 import type { IncusClient } from './incus-client.js';
 import type { WebSocketConnection } from './websocket.js';

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
-import type { Event } from '@incus/api/event.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Event } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { WebSocketConnection } from './websocket.js';
 
 interface StreamEvents {

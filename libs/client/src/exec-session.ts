@@ -1,5 +1,5 @@
-import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instance-exec.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { Readable, Writable } from 'node:stream';
 import type { IncusClient } from './incus-client.js';
 import { path } from './incus-client.js';

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { asyncEnvelope, errorEnvelope, syncEnvelope } from '@incus/api/envelope.js';
+import { asyncEnvelope, errorEnvelope, syncEnvelope } from '@incus/api/values/envelope.js';
 import { ApiError, ConnectError, hasStatus } from './api-error.js';
 import { IncusClient, NotJsonError, path, readBody } from './incus-client.js';
 import { defaultUnixAddress, UnixTransport } from './unix-transport.js';

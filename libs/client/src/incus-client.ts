@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
-import type { Envelope } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
-import type { Server } from '@incus/api/server.js';
+import type { Envelope } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
+import type { Server } from '@incus/api/server/server.js';
 import { ApiError } from './api-error.js';
 import { EventStream } from './event-stream.js';
 import { warningsOf } from './reply-warnings.js';

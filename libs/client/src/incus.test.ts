@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import type { EventLifecycle } from '@incus/api/event.js';
+import type { EventLifecycle } from '@incus/api/server/event.js';
 import { DaemonSlice } from '../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../test/fixtures/until.js';
 import { EventsLostError } from './api-error.js';

@@ -1,10 +1,10 @@
-import type { Certificate, CertificatesPost } from '@incus/api/certificate.js';
-import type { EventType } from '@incus/api/event.js';
-import type { Network, NetworksPost } from '@incus/api/network.js';
-import type { Profile, ProfilesPost } from '@incus/api/profile.js';
-import type { Project, ProjectsPost } from '@incus/api/project.js';
-import type { Server } from '@incus/api/server.js';
-import type { StoragePool, StoragePoolsPost } from '@incus/api/storage-pool.js';
+import type { Certificate, CertificatesPost } from '@incus/api/access/certificate.js';
+import type { EventType } from '@incus/api/server/event.js';
+import type { Network, NetworksPost } from '@incus/api/networks/network.js';
+import type { Profile, ProfilesPost } from '@incus/api/projects/profile.js';
+import type { Project, ProjectsPost } from '@incus/api/projects/project.js';
+import type { Server } from '@incus/api/server/server.js';
+import type { StoragePool, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { type DefaultEventType, eventFeed, type EventOf, type FeedOptions } from './event-feed.js';
 import type { IncusClient } from './incus-client.js';
 import { ClusterOfServer } from './resources/cluster.js';

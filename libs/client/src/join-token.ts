@@ -1,6 +1,6 @@
-import type { ClusterMemberJoinToken } from '@incus/api/cluster.js';
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { ClusterMemberJoinToken } from '@incus/api/cluster/cluster.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { bareToken } from './token-text.js';
 import { goType } from './trust-token.js';
 

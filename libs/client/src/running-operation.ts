@@ -1,5 +1,5 @@
-import { isFinalStatus } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import { isFinalStatus } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { ApiError, OperationError } from './api-error.js';
 import type { EventStream } from './event-stream.js';
 import type { CallOptions, Query, Versioned } from './calls.js';

@@ -1,5 +1,5 @@
-import { isFinalStatus } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import { isFinalStatus } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from './incus-client.js';
 import type { RunningOperation } from './running-operation.js';
 

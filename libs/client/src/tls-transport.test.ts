@@ -3,7 +3,7 @@ import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { syncEnvelope } from '@incus/api/envelope.js';
+import { syncEnvelope } from '@incus/api/values/envelope.js';
 import { IncusClient } from './incus-client.js';
 import { selfSignedCertificate } from './self-signed.js';
 import { fetchServerCertificate } from './server-certificate.js';

@@ -1,5 +1,5 @@
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { bareToken } from './token-text.js';
 
 /** What a trust token says: where the server is, how to recognise it, and the secret that makes it trust us. */

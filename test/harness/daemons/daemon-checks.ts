@@ -1,4 +1,4 @@
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { checkHistory } from '../../simulation/linearizability.js';
 import { until } from '../../fixtures/until.js';
 import type { DaemonGroup, Machine } from './daemon-group.js';

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs
 import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
 import { encodeJoinToken } from '@incus/client/join-token.js';
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { until } from '../../fixtures/until.js';
 import { MemberDisk } from '../member-disk.js';
 import { ROOT } from '../root.js';

@@ -1,4 +1,4 @@
-import type { Cluster, ClusterMember } from '@incus/api/cluster.js';
+import type { Cluster, ClusterMember } from '@incus/api/cluster/cluster.js';
 import { until } from '../../fixtures/until.js';
 import { NoAnswer } from './api-call.js';
 import type { DaemonGroup, Machine } from './daemon-group.js';

@@ -1,5 +1,5 @@
 import { type CapturedChange, capturedTables } from '@incus/db/store/capture.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import type { Commit } from '@incus/db/store/store.js';
 
 /** The rows of each table as texts, in one order. */

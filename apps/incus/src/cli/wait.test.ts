@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { RunningOperation } from '@incus/client/running-operation.js';
 import { Progress } from '../output/progress.js';
 import { waitFor } from './wait.js';

@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { messageOf } from '@incus/base/fault.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import type { EventStream } from '@incus/client/event-stream.js';

@@ -9,7 +9,7 @@ import type {
   ResourcesStorageDisk,
   ResourcesSystem,
   ResourcesUsbDevice,
-} from '@incus/api/resources.js';
+} from '@incus/api/host/resources.js';
 import { byBytes } from '../output/go-text.js';
 import { binarySize } from '../output/sizes.js';
 

@@ -1,7 +1,7 @@
-import type { Access } from '@incus/api/access.js';
-import type { InstanceFull } from '@incus/api/instance.js';
-import type { InstanceState } from '@incus/api/instance-state.js';
-import type { Resources } from '@incus/api/resources.js';
+import type { Access } from '@incus/api/access/access.js';
+import type { InstanceFull } from '@incus/api/instances/instance.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import type { Resources } from '@incus/api/host/resources.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path, readBody } from '@incus/client/incus-client.js';
 import { command } from '../cli/command.js';

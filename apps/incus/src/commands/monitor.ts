@@ -1,7 +1,7 @@
-import { STATUS_NAMES } from '@incus/api/envelope.js';
-import type { StatusCode } from '@incus/api/envelope.js';
-import type { Event, EventLifecycle, EventLogging } from '@incus/api/event.js';
-import type { Operation } from '@incus/api/operation.js';
+import { STATUS_NAMES } from '@incus/api/values/envelope.js';
+import type { StatusCode } from '@incus/api/values/envelope.js';
+import type { Event, EventLifecycle, EventLogging } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { isatty } from 'node:tty';
 import { command } from '../cli/command.js';
 import { boolFlag, listFlag, textFlag } from '../cli/flags.js';

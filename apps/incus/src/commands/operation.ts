@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';

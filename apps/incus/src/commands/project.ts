@@ -1,6 +1,6 @@
-import { isTrue } from '@incus/api/go-text.js';
-import type { AccessEntry } from '@incus/api/access.js';
-import type { Project, ProjectPut, ProjectState } from '@incus/api/project.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { AccessEntry } from '@incus/api/access/access.js';
+import type { Project, ProjectPut, ProjectState } from '@incus/api/projects/project.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, listFlag, textFlag } from '../cli/flags.js';

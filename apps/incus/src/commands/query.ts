@@ -1,7 +1,7 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { NotJsonError } from '@incus/client/incus-client.js';
-import type { Envelope } from '@incus/api/envelope.js';
+import type { Envelope } from '@incus/api/values/envelope.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { boolFlag, textFlag } from '../cli/flags.js';
 import { command } from '../cli/command.js';

@@ -1,4 +1,4 @@
-import type { InstanceSnapshot, InstanceSnapshotPut } from '@incus/api/instance-snapshot.js';
+import type { InstanceSnapshot, InstanceSnapshotPut } from '@incus/api/instances/instance-snapshot.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';

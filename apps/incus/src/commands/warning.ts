@@ -1,4 +1,4 @@
-import type { Warning } from '@incus/api/warning.js';
+import type { Warning } from '@incus/api/server/warning.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';

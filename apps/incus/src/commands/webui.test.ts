@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { browserCall } from '../cli/browser.js';
+import { browserCall } from '../output/browser.js';
 
 test('each system has its own way to open an address', () => {
   const url = 'http://127.0.0.1:1/ui';

@@ -1,5 +1,5 @@
 import { randomUUID, timingSafeEqual } from 'node:crypto';
-import { openBrowser } from '../cli/browser.js';
+import { openBrowser } from '../output/browser.js';
 import { command } from '../cli/command.js';
 import { printLine } from '../output/stdio.js';
 import { LocalProxy } from './remote/local-proxy.js';

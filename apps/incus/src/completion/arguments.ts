@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import type { ServerStorageDriverInfo } from '@incus/api/server.js';
+import type { ServerStorageDriverInfo } from '@incus/api/server/server.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../cli/cli.js';
 import type { Command } from '../cli/command.js';
@@ -193,9 +193,9 @@ function splitAt(parts: readonly Part[], text: string): string[] {
 }
 
 async function settableKeys(owner: string): Promise<readonly string[]> {
-  if (owner === '/1.0') return Object.keys((await import('@incus/api/server-config-keys.js')).SERVER_CONFIG_KEYS);
+  if (owner === '/1.0') return Object.keys((await import('@incus/api/server/server-config-keys.js')).SERVER_CONFIG_KEYS);
   if (!/^\/1\.0\/(instances|profiles)\//.test(owner)) return [];
-  return (await import('../commands/instance/config-keys.js')).instanceConfigKeys();
+  return (await import('../input/config-keys.js')).instanceConfigKeys();
 }
 
 async function storageDrivers(client: IncusClient): Promise<Suggestion[]> {

@@ -1,5 +1,5 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { Image } from '@incus/api/image.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { Image } from '@incus/api/images/image.js';
 import type { CallOptions, IncusClient } from '@incus/client/incus-client.js';
 import type { Suggestion } from './suggestion.js';
 

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { issuerReason } from '@incus/client/web/issuer-reason.js';
 import type { Configuration, TokenEndpointResponse } from 'openid-client';
-import { openBrowser } from '../cli/browser.js';
+import { openBrowser } from '../output/browser.js';
 import { printErrorLine, printLine } from '../output/stdio.js';
 import { USER_AGENT } from '../version.js';
 import type { OidcTokens } from './oidc-tokens.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { InstancePut } from '@incus/api/instance.js';
+import type { InstancePut } from '@incus/api/instances/instance.js';
 import { fieldsOf, isShape } from '../output/conform.js';
 import { yamlOf } from '../output/render.js';
 import { type ShapeName, SHAPES } from '../output/shapes.js';

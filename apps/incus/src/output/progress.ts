@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { isatty } from 'node:tty';
 import { printRaw } from './stdio.js';
 import { terminalSize } from './terminal.js';

@@ -1,7 +1,7 @@
 /** The command line in QuickJS, see `docs/decisions/0021-commands-without-node.md`. */
 import './globals.js';
-import { report, run } from '../cli/run.js';
-import type { Invocation } from '../cli/program.js';
+import { report, run } from '../program/run.js';
+import type { Invocation } from '../program/program.js';
 import { existsSync } from './node-fs.js';
 import { isatty } from './node-tty.js';
 import { host, needNode } from './host.js';

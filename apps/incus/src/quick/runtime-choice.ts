@@ -1,4 +1,4 @@
-import type { Invocation } from '../cli/program.js';
+import type { Invocation } from '../program/program.js';
 import { type TerminalFlags, wantsTerminal } from '../commands/instance/exec-mode.js';
 import type { Remote } from '../config/client-config.js';
 

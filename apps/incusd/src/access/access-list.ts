@@ -1,4 +1,4 @@
-import type { AuthRole } from '@incus/api/auth-group.js';
+import type { AuthRole } from '@incus/api/access/auth-group.js';
 import { listAuthGroups, type MemberKind } from '@incus/db/repositories/auth-groups.repository.js';
 import { type CertificateRecord, listCertificates } from '@incus/db/repositories/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';

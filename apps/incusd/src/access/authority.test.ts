@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
-import type { Certificate } from '@incus/api/certificate.js';
-import type { Server } from '@incus/api/server.js';
+import type { Certificate } from '@incus/api/access/certificate.js';
+import type { Server } from '@incus/api/server/server.js';
 import { listRetiredCertificates } from '@incus/db/repositories/certificates.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import type { EventLifecycleRequestor } from '@incus/api/event.js';
-import { pathEscape, queryEscape } from '@incus/api/go-url.js';
+import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
+import { pathEscape, queryEscape } from '@incus/api/values/go-url.js';
 import type { Authorizer, Claims, ScriptletLimit } from './engines.js';
 
 /** What somebody may do by groups. */

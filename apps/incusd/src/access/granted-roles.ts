@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { type Authorizer, UNLIMITED } from './engines.js';
 import { type Entitlement, type ObjectRef, type Role, roleFor, ROLES, SERVER } from './entitlements.js';
 

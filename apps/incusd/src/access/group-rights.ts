@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
-import type { AuthRole } from '@incus/api/auth-group.js';
-import { quote } from '@incus/api/go-text.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import type { AuthRole } from '@incus/api/access/auth-group.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { AUTH_GROUP_TABLES, type AuthGroupRecord, listAuthGroups, type MemberKind } from '@incus/db/repositories/auth-groups.repository.js';
 import { type AuthTokenRecord, authTokensByHash } from '@incus/db/repositories/auth-tokens.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';

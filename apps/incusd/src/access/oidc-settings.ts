@@ -1,4 +1,4 @@
-import type { ServerConfigValues } from '@incus/api/server-config.js';
+import type { ServerConfigValues } from '@incus/api/server/server-config.js';
 
 /** How the administrator wants people to log in (`oidc.*`). */
 export interface OidcSettings {

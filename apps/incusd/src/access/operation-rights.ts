@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { Caller } from './caller.js';
 
 /**

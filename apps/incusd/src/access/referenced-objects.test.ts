@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { archive, METADATA, sha256 } from '../../../../test/fixtures/images-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';

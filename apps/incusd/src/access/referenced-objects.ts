@@ -1,6 +1,6 @@
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { isTrue } from '@incus/api/go-text.js';
-import { splitSnapshotName } from '@incus/api/names.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findNetwork } from '@incus/db/repositories/networks.repository.js';
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/profiles.repository.js';
 import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects.repository.js';

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { X509Certificate } from 'node:crypto';
 import { TLSSocket } from 'node:tls';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { certificateRights, getCertificate } from '@incus/db/repositories/certificates.repository.js';
 import { listJoinTokens } from '@incus/db/repositories/join-tokens.repository.js';
 import { listNodes } from '@incus/db/repositories/nodes.repository.js';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
-import { isSecretServerKey, LOGGING_KEYS, SERVER_CONFIG_KEYS } from '@incus/api/server-config-keys.js';
+import { isSecretServerKey, LOGGING_KEYS, SERVER_CONFIG_KEYS } from '@incus/api/server/server-config-keys.js';
 
 const SECRET = 'aGlkZGVu';
 const PEER = { 'bgp.peers.a.address': '192.0.2.1', 'bgp.peers.a.asn': '65001' };

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { may } from './authorizer.js';
 import type { Caller } from './caller.js';
 import type { ObjectRef } from './entitlements.js';

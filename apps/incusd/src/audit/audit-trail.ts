@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { AuditEntry } from '@incus/api/audit.js';
-import { expiryAfter } from '@incus/api/expiry.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import type { AuditEntry } from '@incus/api/access/audit.js';
+import { expiryAfter } from '@incus/api/values/expiry.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { appendAudit, pruneAudit } from '@incus/db/repositories/audit.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';

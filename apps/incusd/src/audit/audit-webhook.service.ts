@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import type { AuditRecord } from '@incus/api/audit.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import type { AuditRecord } from '@incus/api/access/audit.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ServiceClient } from '@incus/client/web/service-client.js';
 import { deliveredAudit, listAudit, noteAuditDelivery } from '@incus/db/repositories/audit.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/audit.js';
+import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
 import { pruneAudit } from '@incus/db/repositories/audit.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';

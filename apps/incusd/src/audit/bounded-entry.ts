@@ -1,4 +1,4 @@
-import type { AuditEntry } from '@incus/api/audit.js';
+import type { AuditEntry } from '@incus/api/access/audit.js';
 
 /** In characters. Valid names and paths are shorter. */
 const NAME_MAX = 256;

@@ -1,4 +1,4 @@
-import type { AuditEntry } from '@incus/api/audit.js';
+import type { AuditEntry } from '@incus/api/access/audit.js';
 
 /** So many refusals of one caller get a record of their own within the period, on each member. */
 export const REFUSALS_MAX = 100;

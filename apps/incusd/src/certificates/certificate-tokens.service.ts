@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { CertificatesPost } from '@incus/api/certificate.js';
-import { expiryAfter } from '@incus/api/expiry.js';
+import type { CertificatesPost } from '@incus/api/access/certificate.js';
+import { expiryAfter } from '@incus/api/values/expiry.js';
 import {
   type CertificateToken,
   deleteCertificateToken,

@@ -2,8 +2,8 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { TLSSocket } from 'node:tls';
-import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/certificate.js';
-import { CertificatePutPatchSchema, CertificatePutSchema, CertificatesPostSchema } from '@incus/api/certificate.schema.js';
+import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/access/certificate.js';
+import { CertificatePutPatchSchema, CertificatePutSchema, CertificatesPostSchema } from '@incus/api/access/certificate.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { peerCertificate } from '../access/peer-certificate.js';
 import { listReply } from '../http/list.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/certificate.js';
+import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/access/certificate.js';
 import {
   type CertificateContent,
   type CertificateRecord,

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { WebSocket } from 'ws';
-import type { Certificate } from '@incus/api/certificate.js';
-import type { Operation } from '@incus/api/operation.js';
-import type { Server } from '@incus/api/server.js';
+import type { Certificate } from '@incus/api/access/certificate.js';
+import type { Operation } from '@incus/api/server/operation.js';
+import type { Server } from '@incus/api/server/server.js';
 import { DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { CertificateTokens } from './certificate-tokens.service.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { memberId } from '@incus/cluster/raft/types.js';
 import { MemberDisk } from '@incus/cluster/runtime/log/member-disk.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import { runClusterCommand } from './cluster-log.js';
 import type { MemberPaths } from './recovery-commands.js';
 

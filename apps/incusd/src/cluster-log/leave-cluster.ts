@@ -7,9 +7,9 @@ import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
-import { beginLog } from '../cluster/member-log.js';
-import { keptDatabase } from '../cluster/kept-content.js';
-import { leaveNotices } from '../cluster/settings-notices.js';
+import { beginLog } from '../cluster/log/member-log.js';
+import { keptDatabase } from '../cluster/members/kept-content.js';
+import { leaveNotices } from '../cluster/members/settings-notices.js';
 import { loadCertificate } from '../member/certificate.js';
 import { ask, type MemberPaths, refuseRunning, type Terminal } from './recovery-commands.js';
 

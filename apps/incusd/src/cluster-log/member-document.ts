@@ -3,8 +3,8 @@ import { z } from 'zod';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
-import { decode } from '@incus/api/decode.js';
-import { text } from '@incus/api/go-json.schema.js';
+import { decode } from '@incus/api/values/decode.js';
+import { text } from '@incus/api/values/go-json.schema.js';
 import { RAFT_ROLES, type RaftNode } from '@incus/db/local/local-store.js';
 
 /** The members of the log as operators see and edit them: 6.0's document. */

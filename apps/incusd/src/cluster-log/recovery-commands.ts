@@ -10,7 +10,7 @@ import { knowledgeOf } from '@incus/cluster/runtime/log/recover.js';
 import type { RaftMove, RaftNode } from '@incus/db/local/local-store.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { runAtTerminal } from '@incus/drivers/host/interactive.js';
-import { logAddressFor } from '../cluster/member-log.js';
+import { logAddressFor } from '../cluster/log/member-log.js';
 import { internalRequest, type InternalRequest } from '../member/internal-calls.js';
 import { readMembers, renderMembers } from './member-document.js';
 

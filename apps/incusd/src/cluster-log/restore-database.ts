@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { successorOf } from '@incus/base/lineage.js';
 import { memberId } from '@incus/cluster/raft/types.js';
@@ -9,7 +9,7 @@ import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { type ExportedDatabase, type ExportedMember, readExported, restoreReplica } from '@incus/db/export/restored-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import type { GivenUp } from '@incus/db/local/local-store.js';
-import { logAddressFor } from '../cluster/member-log.js';
+import { logAddressFor } from '../cluster/log/member-log.js';
 import { loadCertificate, type ServerCertificate } from '../member/certificate.js';
 import { lookFor, namesOf, type OtherMember, refusal, refuseSilence } from './other-members.js';
 import { givenUpOf } from './quorum-loss.js';

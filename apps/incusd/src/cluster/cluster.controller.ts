@@ -2,7 +2,7 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import type { FastifyRequest } from 'fastify';
 import { TLSSocket } from 'node:tls';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type {
   ClusterCertificatePut,
   ClusterMember,
@@ -10,7 +10,7 @@ import type {
   ClusterMemberPut,
   ClusterMembersPost,
   ClusterPut,
-} from '@incus/api/cluster.js';
+} from '@incus/api/cluster/cluster.js';
 import {
   ClusterCertificatePutSchema,
   ClusterMemberPostSchema,
@@ -18,7 +18,7 @@ import {
   ClusterMemberPutSchema,
   ClusterMembersPostSchema,
   ClusterPutSchema,
-} from '@incus/api/cluster.schema.js';
+} from '@incus/api/cluster/cluster.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { fingerprintOf } from '../http/identify.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';
@@ -27,14 +27,14 @@ import { mergePatch } from '../http/patch.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
 import type { RequestOf } from '../member/internal-calls.js';
-import { ClusterAdmission } from './cluster-admission.service.js';
-import { ClusterCertificateService } from './cluster-certificate.service.js';
-import { ClusterLeave } from './cluster-leave.service.js';
+import { ClusterAdmission } from './join/cluster-admission.service.js';
+import { ClusterCertificateService } from './members/cluster-certificate.service.js';
+import { ClusterLeave } from './members/cluster-leave.service.js';
 import { ClusterService } from './cluster.service.js';
-import { JoinTokens } from './join-tokens.service.js';
-import { LogRenewal } from './log-renewal.service.js';
-import { MemberRemoval } from './member-removal.service.js';
-import { MembersService } from './members.service.js';
+import { JoinTokens } from './join/join-tokens.service.js';
+import { LogRenewal } from './recovery/log-renewal.service.js';
+import { MemberRemoval } from './members/member-removal.service.js';
+import { MembersService } from './members/members.service.js';
 
 @Controller('1.0/cluster')
 export class ClusterController {

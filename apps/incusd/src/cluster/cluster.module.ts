@@ -4,22 +4,22 @@ import { NetworkAclsModule } from '../networks/acls/network-acls.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ServerModule } from '../server/server.module.js';
-import { ClusterAdmission } from './cluster-admission.service.js';
-import { ClusterJoin } from './cluster-join.service.js';
+import { ClusterAdmission } from './join/cluster-admission.service.js';
+import { ClusterJoin } from './join/cluster-join.service.js';
 import { AdmissionController, ClusterController, LeaveController } from './cluster.controller.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
 import { ReconcileController } from './reconcile.controller.js';
-import { ClusterLeave } from './cluster-leave.service.js';
-import { ClusterCertificateService } from './cluster-certificate.service.js';
+import { ClusterLeave } from './members/cluster-leave.service.js';
+import { ClusterCertificateService } from './members/cluster-certificate.service.js';
 import { ClusterService } from './cluster.service.js';
-import { GroupsController, MemberStateController } from './groups.controller.js';
-import { GroupsService } from './groups.service.js';
-import { JoinTokens } from './join-tokens.service.js';
-import { MemberStateService } from './member-state.service.js';
-import { LogRenewal } from './log-renewal.service.js';
-import { MemberRemoval } from './member-removal.service.js';
-import { MembersService } from './members.service.js';
-import { OwnContent } from './own-content.service.js';
+import { GroupsController, MemberStateController } from './groups/groups.controller.js';
+import { GroupsService } from './groups/groups.service.js';
+import { JoinTokens } from './join/join-tokens.service.js';
+import { MemberStateService } from './members/member-state.service.js';
+import { LogRenewal } from './recovery/log-renewal.service.js';
+import { MemberRemoval } from './members/member-removal.service.js';
+import { MembersService } from './members/members.service.js';
+import { OwnContent } from './join/own-content.service.js';
 
 @Module({
   imports: [InstancesModule, NetworkAclsModule, NetworksModule, OperationsModule, ServerModule],

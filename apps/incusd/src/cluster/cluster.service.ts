@@ -3,8 +3,8 @@ import { rm } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { Undo } from '@incus/base/undo.js';
-import type { Cluster, ClusterPut } from '@incus/api/cluster.js';
-import { instanceNameError, requireName } from '@incus/api/names.js';
+import type { Cluster, ClusterPut } from '@incus/api/cluster/cluster.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { becomeFirstNode } from '@incus/db/repositories/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -16,11 +16,11 @@ import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { createCertificate, MemberIdentity, saveCertificate, ServerCertificate, type ShownCertificate } from '../member/certificate.js';
 import { HttpsListener } from '../server/https-listener.js';
-import { ownVersion } from './own-version.js';
+import { ownVersion } from './members/own-version.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
-import { ClusterJoin } from './cluster-join.service.js';
-import { logAddressFor, type MemberLogs, MemberLogsOf } from './member-log.js';
-import { memberKeysOf } from './member-keys.js';
+import { ClusterJoin } from './join/cluster-join.service.js';
+import { logAddressFor, type MemberLogs, MemberLogsOf } from './log/member-log.js';
+import { memberKeysOf } from './members/member-keys.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 
 /** `/1.0/cluster`: whether this server is in a cluster, and its ways in and out. */

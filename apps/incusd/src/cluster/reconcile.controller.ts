@@ -10,8 +10,8 @@ import type { RequestOf } from '../member/internal-calls.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
 import { NetworksReconciler } from '../networks/networks.reconciler.js';
 import { PoolsReconciler } from '../storage/pools.reconciler.js';
-import { ClusterCertificateService } from './cluster-certificate.service.js';
-import { changeLog } from './log-changes.js';
+import { ClusterCertificateService } from './members/cluster-certificate.service.js';
+import { changeLog } from './log/log-changes.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
 

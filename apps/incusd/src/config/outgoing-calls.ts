@@ -1,4 +1,4 @@
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ProxySettings } from '@incus/client/web/proxy.js';
 import { ServiceClient } from '@incus/client/web/service-client.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';

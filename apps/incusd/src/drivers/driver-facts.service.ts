@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { readKernelFeatures } from '@incus/drivers/host/kernel.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { type InstanceDrivers, InstanceDriversOf } from './instance-drivers.port.js';

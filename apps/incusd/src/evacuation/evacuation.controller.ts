@@ -1,14 +1,14 @@
 import { Controller, Get, Inject, Post } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import type { ClusterMemberStatePost } from '@incus/api/cluster.js';
-import { ClusterMemberStatePostSchema } from '@incus/api/cluster.schema.js';
-import type { InstancesPost } from '@incus/api/instance.js';
-import { InstancesPostSchema } from '@incus/api/instance.schema.js';
+import type { ClusterMemberStatePost } from '@incus/api/cluster/cluster.js';
+import { ClusterMemberStatePostSchema } from '@incus/api/cluster/cluster.schema.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { InstancesPostSchema } from '@incus/api/instances/instance.schema.js';
 import type { Caller } from '../access/caller.js';
-import { MembersService } from '../cluster/members.service.js';
+import { MembersService } from '../cluster/members/members.service.js';
 import { accepted, type Reply, sync } from '../http/reply.js';
 import { CallerOf, Json, PathName, QueryOf } from '../http/request.js';
-import { InstancePlacement } from '../instances/instance-placement.service.js';
+import { InstancePlacement } from '../instances/placement/instance-placement.service.js';
 import { EvacuationService } from './evacuation.service.js';
 
 /** Asked of the member itself: the router passes it on. */

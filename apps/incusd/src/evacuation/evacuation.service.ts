@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
-import type { ClusterMemberStatePost, ClusterNotices } from '@incus/api/cluster.js';
-import { quote } from '@incus/api/go-text.js';
-import { instanceConfigKey } from '@incus/api/instance-config-keys.js';
+import type { ClusterMemberStatePost, ClusterNotices } from '@incus/api/cluster/cluster.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { instanceConfigKey } from '@incus/api/instances/instance-config-keys.js';
 import {
   clearOrigin,
   instancesAwayFrom,
@@ -20,7 +20,7 @@ import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } 
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { type Evacuation, type EvacuationMode, type InstancePlan, planRestore } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
-import { MembersService } from '../cluster/members.service.js';
+import { MembersService } from '../cluster/members/members.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';

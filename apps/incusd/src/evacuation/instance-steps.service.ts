@@ -7,9 +7,9 @@ import type { Store } from '@incus/db/store/store.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { InstanceMover } from '../instances/instance-move.port.js';
-import { InstancePowerService } from '../instances/instance-power.service.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
+import { InstanceMover } from '../instances/core/instance-move.port.js';
+import { InstancePowerService } from '../instances/lifecycle/instance-power.service.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { StoreOf } from '../store.port.js';
 
 /** What the evacuation of a member does to single instances, on the member that has them. Every step may be repeated. */

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isFalse, isTrue } from '@incus/api/go-text.js';
-import { StatusCode } from '@incus/api/envelope.js';
-import type { DevicesMap } from '@incus/api/config-map.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
 import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
@@ -15,13 +15,13 @@ import {
   planEvacuation,
 } from '@incus/scheduler/evacuation.js';
 import { type Candidate, suitable } from '@incus/scheduler/placement.js';
-import { ClusterCpus } from '../instances/cluster-cpus.service.js';
-import { hostShutdownMs } from '../instances/instance-power.service.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
-import { wantsAutostart } from '../instances/instance-recovery.js';
-import { GROUP_KEY, PlacementFacts } from '../instances/placement-facts.js';
-import { PlacementScriptlet } from '../instances/placement-scriptlet.js';
-import { RemoteInstances } from '../instances/remote-instances.service.js';
+import { ClusterCpus } from '../instances/placement/cluster-cpus.service.js';
+import { hostShutdownMs } from '../instances/lifecycle/instance-power.service.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { wantsAutostart } from '../instances/startup/instance-recovery.js';
+import { GROUP_KEY, PlacementFacts } from '../instances/core/placement-facts.js';
+import { PlacementScriptlet } from '../instances/placement/placement-scriptlet.js';
+import { RemoteInstances } from '../instances/listing/remote-instances.service.js';
 import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { messageOf } from '@incus/base/fault.js';
-import { expiryAfter } from '@incus/api/expiry.js';
-import { cpuCount, parseCpuLimit, parseMemoryLimit } from '@incus/api/instance-limits.js';
-import type { Resources } from '@incus/api/resources.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { expiryAfter } from '@incus/api/values/expiry.js';
+import { cpuCount, parseCpuLimit, parseMemoryLimit } from '@incus/api/instances/instance-limits.js';
+import type { Resources } from '@incus/api/host/resources.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import { nodesNow, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';

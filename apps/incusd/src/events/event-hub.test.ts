@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { Event } from '@incus/api/event.js';
+import type { Event } from '@incus/api/server/event.js';
 import { EventHub, type Subscription } from './event-hub.js';
 
 function listener(hub: EventHub, more: Partial<Subscription> = {}): string[] {

@@ -1,6 +1,6 @@
-import type { Event, EventLifecycle, EventType } from '@incus/api/event.js';
-import { pathEscape } from '@incus/api/go-url.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Event, EventLifecycle, EventType } from '@incus/api/server/event.js';
+import { pathEscape } from '@incus/api/values/go-url.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent, Commit, CommittedEvent } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT, projectQuery, type Caller } from '../access/caller.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { RequestListener } from 'node:http';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { pino } from 'pino';
-import type { EventLifecycle, EventType } from '@incus/api/event.js';
+import type { EventLifecycle, EventType } from '@incus/api/server/event.js';
 import { connect } from '@incus/client/connect.js';
 import { Replicas } from '../../../../test/fixtures/replicas.js';
 import { until } from '../../../../test/fixtures/until.js';

@@ -6,7 +6,7 @@ import type { Caller } from '../access/caller.js';
 import { may } from '../access/authorizer.js';
 import { projectObject, SERVER } from '../access/entitlements.js';
 import { ownerNameOf } from '../access/operation-rights.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { UpgradeRoute } from '../http/upgrades.js';
 import { refuseProjectOfAll } from '../http/request.js';
 import { type EventHub, missedEvents, type Subscription } from './event-hub.js';

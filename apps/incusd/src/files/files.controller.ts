@@ -2,7 +2,7 @@ import { Delete, Get, Head, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '@incus/base/fault.js';
-import { parseFileMode } from '@incus/api/file-mode.js';
+import { parseFileMode } from '@incus/api/values/file-mode.js';
 import type { Caller } from '../access/caller.js';
 import { withLxdNames } from '../http/lxd-headers.js';
 import { headerText, hijacked, raw, type RawBody, type Reply, sync } from '../http/reply.js';

@@ -1,9 +1,9 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { Fault, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { FX } from '@incus/drivers/instance/sftp-wire.js';
-import { fileTypeOf, type SftpAttributes, SftpClient, SftpError } from '@incus/drivers/instance/sftp-client.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { FX } from '@incus/drivers/sftp/sftp-wire.js';
+import { fileTypeOf, type SftpAttributes, SftpClient, SftpError } from '@incus/drivers/sftp/sftp-client.js';
 import { readAll } from '../http/body.js';
 import type { FileTree } from './file-tree.js';
 

@@ -1,15 +1,15 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Settings } from '../config/settings.js';
-import { inOrder } from '../instances/guest-events.js';
-import { eventOf } from '../instances/instance-events.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
-import { hasGuestApi } from '../instances/instance-spec.js';
-import { READY_KEY } from '../instances/volatile-keys.js';
+import { inOrder } from '../instances/guest/guest-events.js';
+import { eventOf } from '../instances/core/instance-events.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { hasGuestApi } from '../instances/core/instance-spec.js';
+import { READY_KEY } from '../instances/spec/volatile-keys.js';
 import { StoreOf } from '../store.port.js';
 
 /** Successful answers are JSON or the text itself: there is no envelope. */

@@ -5,12 +5,12 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { WebSocket } from 'ws';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 
 let slice: DaemonSlice;
 const open: { destroy(): void }[] = [];

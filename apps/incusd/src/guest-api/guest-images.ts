@@ -2,14 +2,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findImage, type ImageRecord } from '@incus/db/repositories/images.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { ImageExportService, typeHeader } from '../images/image-export.service.js';
 import { answerWithFile } from '../http/file-reply.js';
-import { hasGuestApi } from '../instances/instance-spec.js';
+import { hasGuestApi } from '../instances/core/instance-spec.js';
 import { StoreOf } from '../store.port.js';
 import { notAuthorized } from './guest-api.service.js';
 

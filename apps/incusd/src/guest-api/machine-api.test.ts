@@ -1,11 +1,11 @@
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { duplexPair } from '@incus/drivers/instance/fake/duplex-pair.js';
+import { duplexPair } from '@incus/drivers/sftp/duplex-pair.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 
 let slice: DaemonSlice;
 

@@ -1,4 +1,4 @@
-import type { ServerConfigValues } from '@incus/api/server-config.js';
+import type { ServerConfigValues } from '@incus/api/server/server-config.js';
 
 /** Clocks of two machines run at rates that differ by less. */
 const CLOCK_ERROR = 0.1;

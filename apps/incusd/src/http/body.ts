@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { formatByteSizeIec } from '@incus/api/units.js';
+import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { JsonShape } from './json-shape.js';
 
 /**

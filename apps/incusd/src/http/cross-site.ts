@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { ServerConfigValues } from '@incus/api/server-config.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 
 /** What the operator has set, at this moment. */

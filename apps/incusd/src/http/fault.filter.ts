@@ -2,7 +2,7 @@ import { Catch, HttpException, type ArgumentsHost, type ExceptionFilter } from '
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Fault, isEveryday, type FaultKind, publicMessageOn } from '@incus/base/fault.js';
 import { InvariantError } from '@incus/base/invariant.js';
-import { errorEnvelope } from '@incus/api/envelope.js';
+import { errorEnvelope } from '@incus/api/values/envelope.js';
 import type { Log } from '../log.js';
 
 /** The only place that knows which status number a kind of failure gets. */

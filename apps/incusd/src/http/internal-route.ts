@@ -1,6 +1,6 @@
 import { createParamDecorator, type ExecutionContext, RequestMapping, RequestMethod } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
-import { decode } from '@incus/api/decode.js';
+import { decode } from '@incus/api/values/decode.js';
 import type { FastifyRequest } from 'fastify';
 import { type CallName, INTERNAL_CALLS, type ReplyKindOf, type ReplyOf, type RequestOf } from '../member/internal-calls.js';
 import { requireBody } from './body.js';

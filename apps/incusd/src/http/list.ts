@@ -1,4 +1,4 @@
-import { compileFilter } from '@incus/api/filter.js';
+import { compileFilter } from '@incus/api/filter/filter.js';
 import type { ListQuery } from './request.js';
 import { type Reply, sync } from './reply.js';
 

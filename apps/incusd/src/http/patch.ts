@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 /**
  * PATCH as Incus has it: absent fields stay, maps under `config` are merged key by key (an empty value removes the

@@ -1,7 +1,7 @@
 import type { Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
-import { listItems } from '@incus/api/go-text.js';
-import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
+import { listItems } from '@incus/api/values/go-text.js';
+import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import type { ServerConfig } from './cross-site.js';
 
 /**

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Fault } from '@incus/base/fault.js';
-import { asyncEnvelope, syncEnvelope } from '@incus/api/envelope.js';
-import { etagText } from '@incus/api/etag.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import { asyncEnvelope, syncEnvelope } from '@incus/api/values/envelope.js';
+import { etagText } from '@incus/api/values/etag.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { sendError } from './fault.filter.js';
 
 /** What a controller answers with. It knows how to write itself; status numbers and envelopes stay in this folder. */

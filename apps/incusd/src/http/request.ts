@@ -1,9 +1,9 @@
 import { createParamDecorator, type ExecutionContext } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '@incus/base/fault.js';
-import { decode } from '@incus/api/decode.js';
+import { decode } from '@incus/api/values/decode.js';
 import type { z } from 'zod';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { requireBody } from './body.js';
 import type { Caller } from '../access/caller.js';
 

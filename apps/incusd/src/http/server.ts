@@ -4,7 +4,7 @@ import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { DynamicModule } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { CONTRACT } from '@incus/api/contract.generated.js';
+import { CONTRACT } from '@incus/api/server/contract.generated.js';
 import { type Credentials, recognize } from '../access/credentials.js';
 import type { Caller } from '../access/caller.js';
 import { authorize } from '../access/decide.js';

@@ -1,4 +1,4 @@
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 /** One row of the contract, as far as answering for what is not there needs it. */
 export interface ContractRoute {

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 /** @param what `group` or `token`. @throws Fault `invalid` */
 export function checkIdentityName(what: string, name: string): void {

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { Fault } from '@incus/base/fault.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Identity } from '../access/caller.js';

@@ -1,8 +1,8 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '@incus/base/fault.js';
-import type { AuthCheck, AuthSelf } from '@incus/api/auth-group.js';
-import { quote } from '@incus/api/go-text.js';
+import type { AuthCheck, AuthSelf } from '@incus/api/access/auth-group.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { authorizerOf } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { type Entitlement, MODEL, type ObjectRef, type ObjectType, projectObject, SERVER } from '../access/entitlements.js';

@@ -2,13 +2,13 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { Fault } from '@incus/base/fault.js';
-import type { ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost } from '@incus/api/image-alias.js';
+import type { ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost } from '@incus/api/images/image-alias.js';
 import {
   ImageAliasesEntryPostSchema,
   ImageAliasesEntryPutPatchSchema,
   ImageAliasesEntryPutSchema,
   ImageAliasesPostSchema,
-} from '@incus/api/image-alias.schema.js';
+} from '@incus/api/images/image-alias.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { checkIfMatch, created, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../http/request.js';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
-import { imageAliasNameError, requireName } from '@incus/api/names.js';
-import type { ImageAliasesEntry, ImageAliasesEntryPut, ImageAliasesPost } from '@incus/api/image-alias.js';
+import { imageAliasNameError, requireName } from '@incus/api/values/names.js';
+import type { ImageAliasesEntry, ImageAliasesEntryPut, ImageAliasesPost } from '@incus/api/images/image-alias.js';
 import {
   deleteImageAlias,
   findImageAlias,

@@ -1,7 +1,7 @@
 import { Controller, Get, Inject, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
-import type { ImageExportPost } from '@incus/api/image.js';
-import { ImageExportPostSchema } from '@incus/api/image.schema.js';
+import type { ImageExportPost } from '@incus/api/images/image.js';
+import { ImageExportPostSchema } from '@incus/api/images/image.schema.js';
 import type { Caller } from '../access/caller.js';
 import { accepted, raw, type Reply } from '../http/reply.js';
 import { CallerOf, Json, PathName, QueryOf } from '../http/request.js';

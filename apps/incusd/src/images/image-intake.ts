@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { imageAliasNameError, requireName } from '@incus/api/names.js';
-import type { ImageAlias } from '@incus/api/image.js';
+import { imageAliasNameError, requireName } from '@incus/api/values/names.js';
+import type { ImageAlias } from '@incus/api/images/image.js';
 import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images-aliases.repository.js';
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images.repository.js';

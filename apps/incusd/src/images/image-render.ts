@@ -1,6 +1,6 @@
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import { architectureOf } from '@incus/api/architecture.js';
-import type { Image } from '@incus/api/image.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import { architectureOf } from '@incus/api/values/architecture.js';
+import type { Image } from '@incus/api/images/image.js';
 import type { ImageRecord } from '@incus/db/repositories/images.repository.js';
 
 /** An image as the contract shows it. */

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { listImageFingerprints, membersOfImage } from '@incus/db/repositories/images.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';

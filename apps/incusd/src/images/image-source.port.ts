@@ -1,4 +1,4 @@
-import type { InstanceSource } from '@incus/api/instance.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
 import type { ImageFiles } from '@incus/drivers/storage/driver.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';

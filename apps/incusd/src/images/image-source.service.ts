@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import { architectureOf } from '@incus/api/architecture.js';
-import { isTrue } from '@incus/api/go-text.js';
-import type { InstanceSource } from '@incus/api/instance.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { architectureOf } from '@incus/api/values/architecture.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { getImageAlias } from '@incus/db/repositories/images-aliases.repository.js';
 import { getImage, type ImageRecord, listImages, touchImage } from '@incus/db/repositories/images.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';

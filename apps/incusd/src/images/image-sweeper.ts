@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { imageFingerprintsOnMember, type ImageRecord, listImages } from '@incus/db/repositories/images.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';

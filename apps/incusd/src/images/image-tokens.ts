@@ -1,6 +1,6 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import type { ImageAlias } from '@incus/api/image.js';
+import type { ImageAlias } from '@incus/api/images/image.js';
 import { type Caller, link } from '../access/caller.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import type { Operation } from '../operations/operation.js';

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { isUnsetTimestamp } from '@incus/api/time.js';
+import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';

@@ -1,8 +1,8 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import type { ImagePut } from '@incus/api/image.js';
-import { ImagePutPatchSchema, ImagePutSchema } from '@incus/api/image.schema.js';
+import type { ImagePut } from '@incus/api/images/image.js';
+import { ImagePutPatchSchema, ImagePutSchema } from '@incus/api/images/image.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../http/reply.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
-import { isUnsetTimestamp } from '@incus/api/time.js';
-import type { Image, ImagePut } from '@incus/api/image.js';
+import { isUnsetTimestamp } from '@incus/api/values/time.js';
+import type { Image, ImagePut } from '@incus/api/images/image.js';
 import {
   getImage,
   type ImageRecord,

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { architectureId } from '@incus/api/architecture.js';
+import { architectureId } from '@incus/api/values/architecture.js';
 import { convertForeign, type ForeignOptions } from '@incus/drivers/image/foreign/foreign-image.js';
 import { type ImageContent, readImageMetadata } from '@incus/drivers/image/image-metadata.js';
 import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 
 /** What a client says about an image it uploads, in headers because the body is the image. */
 export interface UploadHeaders {

@@ -1,11 +1,11 @@
 import { Global, Module } from '@nestjs/common';
 import { InstanceAcls } from '../networks/acls/instance-acls.port.js';
 import { NetworkNics } from '../networks/nic-attachments.port.js';
-import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
+import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
 import { InstancesModule } from './instances.module.js';
-import { InstanceNetworkNics } from './network-nics.js';
+import { InstanceNetworkNics } from './devices/nic/network-nics.js';
 import { AttachedDisks } from '../storage/attached-disks.port.js';
-import { DiskSizes } from './disk-sizes.js';
+import { DiskSizes } from './guest/disk-sizes.js';
 
 /** What networks and storage ask of instances. They name it by ports, because instances are built on them. */
 @Global()

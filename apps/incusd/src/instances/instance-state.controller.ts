@@ -1,13 +1,13 @@
 import { Controller, Get, Inject, Put } from '@nestjs/common';
-import type { InstanceStatePut } from '@incus/api/instance-state.js';
-import { InstanceStatePutSchema } from '@incus/api/instance-state.schema.js';
+import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
+import { InstanceStatePutSchema } from '@incus/api/instances/instance-state.schema.js';
 import { type Caller, link } from '../access/caller.js';
 import { accepted, type Reply, sync } from '../http/reply.js';
 import { CallerOf, Json, PathName } from '../http/request.js';
 import { OperationsService } from '../operations/operations.service.js';
-import { InstancePowerService } from './instance-power.service.js';
-import { InstancesService } from './instances.service.js';
-import { InstanceStateService } from './instance-state.service.js';
+import { InstancePowerService } from './lifecycle/instance-power.service.js';
+import { InstancesService } from './listing/instances.service.js';
+import { InstanceStateService } from './listing/instance-state.service.js';
 
 @Controller('1.0/instances/:name/state')
 export class InstanceStateController {

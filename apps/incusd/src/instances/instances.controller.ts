@@ -3,7 +3,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { Readable } from 'node:stream';
 import { invalid } from '@incus/base/fault.js';
-import { decode } from '@incus/api/decode.js';
+import { decode } from '@incus/api/values/decode.js';
 import {
   type InstancePost,
   type InstancePut,
@@ -11,7 +11,7 @@ import {
   type InstancesPut,
   type InstanceTypeName,
   isInstanceTypeName,
-} from '@incus/api/instance.js';
+} from '@incus/api/instances/instance.js';
 import {
   InstancePostSchema,
   InstancePutPatchSchema,
@@ -19,7 +19,7 @@ import {
   InstanceRebuildPostSchema,
   InstancesPostSchema,
   InstancesPutSchema,
-} from '@incus/api/instance.schema.js';
+} from '@incus/api/instances/instance.schema.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type Caller, link } from '../access/caller.js';
 import { readJson } from '../http/body.js';
@@ -29,15 +29,15 @@ import { accepted, acceptedElsewhere, checkIfMatch, type Reply, sync, syncText }
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { BackupImportService } from './backups/backup-import.service.js';
-import { InstanceChangeService, putOf } from './instance-change.service.js';
-import { InstanceCopyService } from './instance-copy.service.js';
-import { InstanceCreateService } from './instance-create.service.js';
-import { InstancePlacement } from './instance-placement.service.js';
-import { InstancePowerService } from './instance-power.service.js';
+import { InstanceChangeService, putOf } from './update/instance-change.service.js';
+import { InstanceCopyService } from './migration/instance-copy.service.js';
+import { InstanceCreateService } from './create/instance-create.service.js';
+import { InstancePlacement } from './placement/instance-placement.service.js';
+import { InstancePowerService } from './lifecycle/instance-power.service.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { MemberCopies } from './migration/member-copies.service.js';
 import { MigrationSinkService } from './migration/migration-sink.service.js';
-import { etagOf, InstancesService } from './instances.service.js';
+import { etagOf, InstancesService } from './listing/instances.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 

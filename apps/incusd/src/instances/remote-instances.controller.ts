@@ -6,10 +6,10 @@ import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { sync } from '../http/reply.js';
 import type { RemoteInstance, RequestOf } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
-import { ClusterCpus } from './cluster-cpus.service.js';
-import { InstanceRuntime } from './instance-runtime.js';
-import { InstanceStateService } from './instance-state.service.js';
-import { ProfileRollout } from './profile-rollout.service.js';
+import { ClusterCpus } from './placement/cluster-cpus.service.js';
+import { InstanceRuntime } from './core/instance-runtime.js';
+import { InstanceStateService } from './listing/instance-state.service.js';
+import { ProfileRollout } from './update/profile-rollout.service.js';
 
 /** Requests of other members about instances of this one: their states for lists, their CPUs, and changed profiles. */
 @Controller()

@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import type { ClusterMemberConfigKey } from '@incus/api/cluster.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { configMap, flag, integer, list, text } from '@incus/api/go-json.schema.js';
+import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { configMap, flag, integer, list, text } from '@incus/api/values/go-json.schema.js';
 import type { LogPeer } from '@incus/cluster/ports/replicated-log.js';
 import type { NetworkType } from '@incus/db/repositories/networks.repository.js';
 

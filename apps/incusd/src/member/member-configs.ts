@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { findNode } from '@incus/db/repositories/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 

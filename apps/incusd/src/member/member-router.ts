@@ -2,7 +2,7 @@ import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { conflict, notFound } from '@incus/base/fault.js';
-import { splitSnapshotName } from '@incus/api/names.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findNode, findNodeById, type NodeRecord, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';

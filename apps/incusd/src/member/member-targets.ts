@@ -1,7 +1,7 @@
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { allowedGroups, blocks } from '@incus/api/project-restrictions.js';
-import { requireMemberAllowed } from '@incus/db/admission/project-rules.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { allowedGroups, blocks } from '@incus/api/projects/project-restrictions.js';
+import { requireMemberAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { findClusterGroup } from '@incus/db/repositories/cluster-groups.repository.js';
 import { findNode } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';

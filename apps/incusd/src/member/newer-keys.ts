@@ -1,8 +1,8 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { isCpuTopology } from '@incus/api/cpu-topology.js';
-import { quote } from '@incus/api/go-text.js';
-import type { Server } from '@incus/api/server.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isCpuTopology } from '@incus/api/values/cpu-topology.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { Server } from '@incus/api/server/server.js';
 import type { Peers } from './peers.js';
 
 interface Configured {

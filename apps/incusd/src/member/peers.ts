@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import { isFinalStatus } from '@incus/api/envelope.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import { isFinalStatus } from '@incus/api/values/envelope.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { findNodeById, nodesNow, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';

@@ -1,4 +1,4 @@
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { AppliedObject, ApplyFailure } from './apply-failures.js';
 
 /** What one member said when it was asked to apply a change. */

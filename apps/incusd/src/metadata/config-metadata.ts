@@ -1,18 +1,23 @@
-import { GROUP_CONFIG_TEXTS } from '@incus/api/cluster-group-config.js';
-import { deviceRules, type DeviceKind } from '@incus/api/device-config-keys.js';
-import { DEVICE_TEXTS } from '@incus/api/device-config-texts.js';
-import { INSTANCE_CONFIG_KEYS, type InstanceConfigKey, instanceConfigKey, PROCESS_LIMITS } from '@incus/api/instance-config-keys.js';
-import { INSTANCE_CONFIG_TEXTS, INSTANCE_PATTERN_TEXTS, PROCESS_LIMIT_TEXTS } from '@incus/api/instance-config-texts.js';
-import { type KeyTexts, typeAccepted } from '@incus/api/key-text.js';
-import type { MetadataConfig, MetadataConfigKey, MetadataConfiguration } from '@incus/api/metadata.js';
-import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/api/server-config-keys.js';
-import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server-config-texts.js';
-import { anything, type Check, isSize } from '@incus/api/value-checks.js';
-import { BGP_PEER_RULES, BGP_PEER_TEXTS } from '@incus/drivers/network/bgp-peers.js';
-import { BRIDGE_RULES, TUNNEL_RULES } from '@incus/drivers/network/bridge-rules.js';
-import { BRIDGE_TEXTS, TUNNEL_TEXTS } from '@incus/drivers/network/bridge-texts.js';
-import { PARENT_RULES, type ParentNetworkType } from '@incus/drivers/network/parent-rules.js';
-import { PARENT_TEXTS } from '@incus/drivers/network/parent-texts.js';
+import { GROUP_CONFIG_TEXTS } from '@incus/api/cluster/cluster-group-config.js';
+import { deviceRules, type DeviceKind } from '@incus/api/devices/device-config-keys.js';
+import { DEVICE_TEXTS } from '@incus/api/devices/device-config-texts.js';
+import {
+  INSTANCE_CONFIG_KEYS,
+  type InstanceConfigKey,
+  instanceConfigKey,
+  PROCESS_LIMITS,
+} from '@incus/api/instances/instance-config-keys.js';
+import { INSTANCE_CONFIG_TEXTS, INSTANCE_PATTERN_TEXTS, PROCESS_LIMIT_TEXTS } from '@incus/api/instances/instance-config-texts.js';
+import { type KeyTexts, typeAccepted } from '@incus/api/values/key-text.js';
+import type { MetadataConfig, MetadataConfigKey, MetadataConfiguration } from '@incus/api/server/metadata.js';
+import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/api/server/server-config-keys.js';
+import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server/server-config-texts.js';
+import { anything, type Check, isSize } from '@incus/api/values/value-checks.js';
+import { BGP_PEER_RULES, BGP_PEER_TEXTS } from '@incus/drivers/network/config/bgp-peers.js';
+import { BRIDGE_RULES, TUNNEL_RULES } from '@incus/drivers/network/bridge/bridge-rules.js';
+import { BRIDGE_TEXTS, TUNNEL_TEXTS } from '@incus/drivers/network/bridge/bridge-texts.js';
+import { PARENT_RULES, type ParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
+import { PARENT_TEXTS } from '@incus/drivers/network/parent/parent-texts.js';
 import { OVN_RULES, OVN_TUNNEL_RULES } from '@incus/drivers/network/ovn/ovn-rules.js';
 import { OVN_TEXTS } from '@incus/drivers/network/ovn/ovn-texts.js';
 import { BTRFS_POOL_RULES } from '@incus/drivers/storage/btrfs/btrfs-back-end.js';
@@ -20,8 +25,8 @@ import { LVM_POOL_RULES, LVM_VOLUME_RULES } from '@incus/drivers/storage/lvm/lvm
 import { CUSTOM_VOLUME_RULES, DIR_POOL_RULES, POOL_RULES, presets } from '@incus/drivers/storage/volume-config.js';
 import { POOL_TEXTS, VOLUME_TEXTS } from '@incus/drivers/storage/volume-texts.js';
 import { ZFS_POOL_RULES, ZFS_VOLUME_RULES } from '@incus/drivers/storage/zfs/zfs-back-end.js';
-import { MEMBER_CONFIG_CHECKS, MEMBER_CONFIG_TEXTS } from '../cluster/member-config.js';
-import { isSupportedKey, SUPPORTED_DEVICES, UNSUPPORTED_OPTIONS } from '../instances/config-checks.js';
+import { MEMBER_CONFIG_CHECKS, MEMBER_CONFIG_TEXTS } from '../cluster/members/member-config.js';
+import { isSupportedKey, SUPPORTED_DEVICES, UNSUPPORTED_OPTIONS } from '../instances/admission/config-checks.js';
 import { ZONE_CHECKS, ZONE_PEER_CHECKS, ZONE_TEXTS } from '../networks/zones/zone-checks.js';
 import { PROJECT_CONFIG_CHECKS } from '../projects/project-config.js';
 import { PROJECT_TEXTS } from '../projects/project-texts.js';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { typeAccepted } from '@incus/api/key-text.js';
-import * as is from '@incus/api/value-checks.js';
+import { typeAccepted } from '@incus/api/values/key-text.js';
+import * as is from '@incus/api/values/value-checks.js';
 import { configurationMetadata } from './config-metadata.js';
 
 const { configs } = configurationMetadata();

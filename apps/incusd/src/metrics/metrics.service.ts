@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
@@ -13,15 +13,15 @@ import { authorizerOf } from '../access/authorizer.js';
 import { TrustStore } from '../access/trust.js';
 import { measuredProjects } from '../access/rights.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
-import { SpecBuilder } from '../instances/spec-builder.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { ServerService } from '../server/server.service.js';
 import { StoreOf } from '../store.port.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { LongText } from './exposition.js';
 import { type MeasuredInstance, writeInstanceSeries } from './instance-series.js';
-import { isFalse } from '@incus/api/go-text.js';
+import { isFalse } from '@incus/api/values/go-text.js';
 
 /** What was measured is shown again for so long, in milliseconds: two that scrape do not make it twice the work. */
 const KEPT_MS = 8_000;

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { NetworksPost } from '@incus/api/network.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { NetworksPost } from '@incus/api/networks/network.js';
 import {
   addNetworkMember,
   defineNetwork,

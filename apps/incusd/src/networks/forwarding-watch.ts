@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type BlockedForwarding, blockedForwarding } from '@incus/drivers/network/blocked-forwarding.js';
+import { type BlockedForwarding, blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { WarningsService } from '../warnings/warnings.service.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { compileFilter } from '@incus/api/filter.js';
-import { LIST_LIMITS } from '@incus/api/list-limits.js';
+import { compileFilter } from '@incus/api/filter/filter.js';
+import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
 import { balancerSize } from '@incus/drivers/network/ovn/balancer-rules.js';
 import { forwardPort, ipv4, ipv6, rule, times } from '../../../../test/bench/list-requests.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isTrue } from '@incus/api/go-text.js';
-import type { NetworkAllocations } from '@incus/api/network.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { NetworkAllocations } from '@incus/api/networks/network.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
+import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { type Caller, link } from '../access/caller.js';
 import { sees } from '../access/rights.js';

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNicsNaming, type NicRecord } from '@incus/db/repositories/nic-addresses.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';

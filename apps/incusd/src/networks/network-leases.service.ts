@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { pathEscape } from '@incus/api/go-url.js';
-import type { NetworkLease } from '@incus/api/network.js';
+import { pathEscape } from '@incus/api/values/go-url.js';
+import type { NetworkLease } from '@incus/api/networks/network.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../member/peers.js';

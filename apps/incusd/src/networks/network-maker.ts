@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { filtersBridges } from '@incus/drivers/network/bridge-netfilter.js';
+import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
 import { WarningsService } from '../warnings/warnings.service.js';
 import { AddressSetsHere } from './address-sets/address-sets-here.js';

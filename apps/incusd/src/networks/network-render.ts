@@ -1,5 +1,5 @@
-import { sorted } from '@incus/api/etag.js';
-import type { Network } from '@incus/api/network.js';
+import { sorted } from '@incus/api/values/etag.js';
+import type { Network } from '@incus/api/networks/network.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 
 /** What the ETag of a network covers, in the contract's order. */

@@ -1,14 +1,14 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { Warning } from '@incus/api/warning.js';
+import type { Warning } from '@incus/api/server/warning.js';
 import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
-import type { FakeNetworkDriver } from '@incus/drivers/network/fake.driver.js';
+import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';
 import { PartlyApplied } from '@incus/drivers/network/partly-applied.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../instances/instance-runtime.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { type NetworkDrivers, NetworkDriversOf } from './network-drivers.port.js';
 import { PartialFailures } from './partial-failures.js';
 

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { listItems } from '@incus/api/go-text.js';
+import { listItems } from '@incus/api/values/go-text.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { listNetworkPeers, type NetworkPeerRecord } from '@incus/db/repositories/network-peers.repository.js';
@@ -8,7 +8,7 @@ import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { NetworkSpec, OverlaySpec } from '@incus/drivers/network/driver.js';
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';
-import { canonicalValue } from '@incus/drivers/network/canonical-values.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { Log } from '../log.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';

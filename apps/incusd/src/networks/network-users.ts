@@ -2,7 +2,7 @@ import { listNetworkPeers } from '@incus/db/repositories/network-peers.repositor
 import { listNicUsers, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { vlanInterfaceName } from '@incus/drivers/network/host-interfaces.js';
+import { vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { sees, seesInherited } from '../access/rights.js';
 

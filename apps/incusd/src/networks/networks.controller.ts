@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { Network, NetworkPost, NetworkPut, NetworksPost } from '@incus/api/network.js';
-import { NetworkPostSchema, NetworkPutPatchSchema, NetworkPutSchema, NetworksPostSchema } from '@incus/api/network.schema.js';
+import type { Network, NetworkPost, NetworkPut, NetworksPost } from '@incus/api/networks/network.js';
+import { NetworkPostSchema, NetworkPutPatchSchema, NetworkPutSchema, NetworksPostSchema } from '@incus/api/networks/network.schema.js';
 import { type Caller, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';
 import { mergePatch } from '../http/patch.js';

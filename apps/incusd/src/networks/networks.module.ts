@@ -1,10 +1,10 @@
 import { Module } from '@nestjs/common';
-import { BridgeDriver } from '@incus/drivers/network/bridge.driver.js';
+import { BridgeDriver } from '@incus/drivers/network/bridge/bridge.driver.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import { FakeNetworkDriver, FakeParentDriver } from '@incus/drivers/network/fake.driver.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
-import { ParentDriver } from '@incus/drivers/network/parent.driver.js';
-import { PARENT_NETWORK_TYPES } from '@incus/drivers/network/parent-rules.js';
+import { FakeNetworkDriver, FakeParentDriver } from '@incus/drivers/network/fake/fake.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
+import { ParentDriver } from '@incus/drivers/network/parent/parent.driver.js';
+import { PARENT_NETWORK_TYPES } from '@incus/drivers/network/parent/parent-rules.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';

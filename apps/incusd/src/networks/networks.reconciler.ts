@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf, notFound } from '@incus/base/fault.js';
-import { bridgeNetworkNameError, networkNameError } from '@incus/api/names.js';
+import { bridgeNetworkNameError, networkNameError } from '@incus/api/values/names.js';
 import { findNetworkById, listNetworks, type NetworkRecord, setNetworkMemberState } from '@incus/db/repositories/networks.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../member/apply-failures.js';

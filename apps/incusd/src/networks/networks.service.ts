@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { Network, NetworkLease, NetworkPut, NetworksPost, NetworkState } from '@incus/api/network.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { Network, NetworkLease, NetworkPut, NetworksPost, NetworkState } from '@incus/api/networks/network.js';
 import {
   deleteNetwork,
   findNetwork,
@@ -20,11 +20,11 @@ import {
 import { listNetworkPeers } from '@incus/db/repositories/network-peers.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { hostInterfaceType } from '@incus/drivers/network/host-interfaces.js';
+import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import { interfaceState } from '@incus/drivers/network/interface-state.js';
-import { parentInterface } from '@incus/drivers/network/parent.driver.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import { interfaceState } from '@incus/drivers/network/links/interface-state.js';
+import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { may } from '../access/authorizer.js';
 import { listed } from '../access/rights.js';
@@ -49,7 +49,7 @@ import { requireFreeParent } from './parent-use.js';
 import { OverlayNetworks } from './ovn/overlay-networks.js';
 import { UnmanagedInterfaces } from './unmanaged-interfaces.js';
 import { requireZones } from './zones/zones-of-network.js';
-import { checkNetworkHostAccess } from '@incus/api/project-host-access.js';
+import { checkNetworkHostAccess } from '@incus/api/projects/project-host-access.js';
 
 /** Managed networks, and the host's own interfaces as far as the contract shows them. */
 @Injectable()

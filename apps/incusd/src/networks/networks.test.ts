@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Network } from '@incus/api/network.js';
+import type { Network } from '@incus/api/networks/network.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import type { Caller } from '../access/caller.js';
 import { NetworkAllocationsService } from './network-allocations.service.js';

@@ -1,7 +1,7 @@
-import type { InstanceStateNetworkAddress } from '@incus/api/instance-state.js';
+import type { InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
 import type { View } from '@incus/db/store/store.js';
 import type { KnownNic, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
-import type { NicRules } from '@incus/drivers/network/nic-filter.js';
+import type { NicRules } from '@incus/drivers/network/firewall/nic-filter.js';
 import { port } from '../port.js';
 
 /** What a NIC device with `network=` or `parent=` gets from the managed network behind it. */

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type HostInterface, hostInterfaces, hostInterfaceType } from '@incus/drivers/network/host-interfaces.js';
+import { type HostInterface, hostInterfaces, hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { OpenVSwitch } from '@incus/drivers/ovsdb/open-vswitch.js';
 import { Log } from '../log.js';
 import { OvnSettings } from './ovn/ovn-settings.js';

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { listItems } from '@incus/api/go-text.js';
+import { listItems } from '@incus/api/values/go-text.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { parentInterface } from '@incus/drivers/network/parent.driver.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
+import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
+import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import { Settings } from '../config/settings.js';
 import { WarningsService } from '../warnings/warnings.service.js';
 import { NetworksHere } from './networks-here.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Event } from '@incus/api/event.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Event } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../test/fixtures/until.js';

@@ -1,7 +1,7 @@
 import type { WebSocket } from 'ws';
 import { Fault, publicMessageOn } from '@incus/base/fault.js';
-import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/envelope.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { ownerNameOf } from '../access/operation-rights.js';

@@ -1,8 +1,8 @@
 import { Controller, Delete, Get, Inject } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { Fault } from '@incus/base/fault.js';
-import { syncEnvelope } from '@incus/api/envelope.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import { syncEnvelope } from '@incus/api/values/envelope.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import { answerFor, errorBody } from '../http/fault.filter.js';
 import { hijacked, type Reply, sync } from '../http/reply.js';

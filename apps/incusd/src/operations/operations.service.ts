@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { Fault, isEveryday, notFound } from '@incus/base/fault.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { Caller } from '../access/caller.js';
 import { demandInProject, may } from '../access/authorizer.js';
 import { projectObject, SERVER } from '../access/entitlements.js';

@@ -1,8 +1,8 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import { profileEtag } from '@incus/api/etag-values.js';
-import type { Profile, ProfilePost, ProfilePut, ProfilesPost } from '@incus/api/profile.js';
-import { ProfilePutPatchSchema, ProfilePostSchema, ProfilePutSchema, ProfilesPostSchema } from '@incus/api/profile.schema.js';
+import { profileEtag } from '@incus/api/server/etag-values.js';
+import type { Profile, ProfilePost, ProfilePut, ProfilesPost } from '@incus/api/projects/profile.js';
+import { ProfilePutPatchSchema, ProfilePostSchema, ProfilePutSchema, ProfilesPostSchema } from '@incus/api/projects/profile.schema.js';
 import { type Caller, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';
 import { mergePatch } from '../http/patch.js';

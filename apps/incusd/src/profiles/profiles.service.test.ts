@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
-import { ConfigChecks } from '../instances/config-checks.js';
-import type { ProfileUsers } from '../instances/profile-users.port.js';
+import { ConfigChecks } from '../instances/admission/config-checks.js';
+import type { ProfileUsers } from '../instances/core/profile-users.port.js';
 import { ProfilesService } from './profiles.service.js';
 
 const caller: Caller = {

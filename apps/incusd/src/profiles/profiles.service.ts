@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { checkProfileName } from '@incus/api/names.js';
-import type { Profile, ProfilePut, ProfilesPost } from '@incus/api/profile.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { checkProfileName } from '@incus/api/values/names.js';
+import type { Profile, ProfilePut, ProfilesPost } from '@incus/api/projects/profile.js';
 import {
   deleteProfile,
   getProfile,
@@ -20,9 +20,9 @@ import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listed, sees } from '../access/rights.js';
 import { demandReferences } from '../access/referenced-objects.js';
 import { lifecycleEvent } from '../events/event-hub.js';
-import { ConfigChecks } from '../instances/config-checks.js';
+import { ConfigChecks } from '../instances/admission/config-checks.js';
 import { StoreOf } from '../store.port.js';
-import { ProfileUsers } from '../instances/profile-users.port.js';
+import { ProfileUsers } from '../instances/core/profile-users.port.js';
 
 /** Each of them loses to somebody who succeeded. */
 const ATTEMPTS_MAX = 100;

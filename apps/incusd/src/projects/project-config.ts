@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import {
   type Check,
   anything,
@@ -13,10 +13,10 @@ import {
   listOf,
   oneOf,
   optional,
-} from '@incus/api/value-checks.js';
+} from '@incus/api/values/value-checks.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
 import { compressionError } from '@incus/drivers/image/image-pack.js';
-import { isMacPattern } from '@incus/api/mac-pattern.js';
+import { isMacPattern } from '@incus/api/values/mac-pattern.js';
 
 interface FeatureRules {
   /** Whether new projects have it unless they say otherwise. */

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
-import type { Instance } from '@incus/api/instance.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
 import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';

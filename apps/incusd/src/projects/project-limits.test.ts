@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { ProjectState } from '@incus/api/project.js';
-import type { StoragePool } from '@incus/api/storage-pool.js';
+import type { ProjectState } from '@incus/api/projects/project.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;

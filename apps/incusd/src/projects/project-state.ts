@@ -1,5 +1,5 @@
-import { type ProjectContents, projectResources } from '@incus/api/project-limits.js';
-import type { ProjectState } from '@incus/api/project.js';
+import { type ProjectContents, projectResources } from '@incus/api/projects/project-limits.js';
+import type { ProjectState } from '@incus/api/projects/project.js';
 import { projectContents } from '@incus/db/repositories/project-contents.repository.js';
 import type { ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';

@@ -1,4 +1,4 @@
-import type { KeyTexts } from '@incus/api/key-text.js';
+import type { KeyTexts } from '@incus/api/values/key-text.js';
 
 const allowed = (what: string, initially = '`block`'): readonly [string, string] => [`Whether ${what}: \`allow\` or \`block\`.`, initially];
 const own = (what: string, initially: string): readonly [string, string] => [`Gives the project ${what} of its own.`, initially];

@@ -1,8 +1,8 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import { isTrue } from '@incus/api/go-text.js';
-import type { Project, ProjectPost, ProjectPut, ProjectsPost } from '@incus/api/project.js';
-import { ProjectPostSchema, ProjectPutPatchSchema, ProjectPutSchema, ProjectsPostSchema } from '@incus/api/project.schema.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { Project, ProjectPost, ProjectPut, ProjectsPost } from '@incus/api/projects/project.js';
+import { ProjectPostSchema, ProjectPutPatchSchema, ProjectPutSchema, ProjectsPostSchema } from '@incus/api/projects/project.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { TrustStore } from '../access/trust.js';
 import { listReply } from '../http/list.js';

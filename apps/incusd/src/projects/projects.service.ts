@@ -1,12 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
-import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { projectNameError, requireName } from '@incus/api/names.js';
-import { checkNewLimits, type ProjectContents } from '@incus/api/project-limits.js';
-import { checkRestrictions } from '@incus/api/project-restrictions.js';
-import type { Project, ProjectPut, ProjectsPost, ProjectState } from '@incus/api/project.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { projectNameError, requireName } from '@incus/api/values/names.js';
+import { checkNewLimits, type ProjectContents } from '@incus/api/projects/project-limits.js';
+import { checkRestrictions } from '@incus/api/projects/project-restrictions.js';
+import type { Project, ProjectPut, ProjectsPost, ProjectState } from '@incus/api/projects/project.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { deleteProfile, getProfile, insertProfile } from '@incus/db/repositories/profiles.repository.js';
 import { projectContents } from '@incus/db/repositories/project-contents.repository.js';
 import {
@@ -35,7 +35,7 @@ import { ProjectEmptying } from './project-emptying.js';
 import { projectState } from './project-state.js';
 import { requireKnownToMembers } from '../member/newer-keys.js';
 import { type Peers, PeersOf } from '../member/peers.js';
-import { validateChanges } from '@incus/api/stored-values.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { Profile } from '@incus/api/profile.js';
-import type { Project, ProjectState } from '@incus/api/project.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { Project, ProjectState } from '@incus/api/projects/project.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;

@@ -1,8 +1,8 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { type Project, ROOT, World } from '../../../../test/fixtures/admission/world.js';
 import { DescriptionKeeper } from '../instances/backups/description-keeper.js';
 

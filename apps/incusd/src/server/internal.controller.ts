@@ -1,6 +1,6 @@
 import { Controller, Get, Inject, Post, Put } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { type Reply, sync, unavailable } from '../http/reply.js';
 import { Json, QueryOf } from '../http/request.js';
 import type { Lifecycle } from '../lifecycle.js';

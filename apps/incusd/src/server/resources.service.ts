@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import type { Resources } from '@incus/api/resources.js';
+import type { Resources } from '@incus/api/host/resources.js';
 import { HostResources } from '@incus/drivers/host/resources.js';
 import { Settings } from '../config/settings.js';
 

@@ -5,10 +5,10 @@ import { readFile } from 'node:fs/promises';
 import { invalid, notImplemented } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { Undo } from '@incus/base/undo.js';
-import { architectureOfNode, supportedArchitectures } from '@incus/api/architecture.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isFalseOrEmpty, isTrue, quote } from '@incus/api/go-text.js';
-import type { Server, ServerEnvironment, ServerUntrusted } from '@incus/api/server.js';
+import { architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalseOrEmpty, isTrue, quote } from '@incus/api/values/go-text.js';
+import type { Server, ServerEnvironment, ServerUntrusted } from '@incus/api/server/server.js';
 import {
   applyServerConfig,
   hostsToResolve,
@@ -16,11 +16,11 @@ import {
   ServerConfigValues,
   splitServerConfig,
   validateServerConfig,
-} from '@incus/api/server-config.js';
+} from '@incus/api/server/server-config.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { isSecretServerKey, type ServerConfigKeyName } from '@incus/api/server-config-keys.js';
+import { isSecretServerKey, type ServerConfigKeyName } from '@incus/api/server/server-config-keys.js';
 import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
-import { checkLoggingTargets } from '@incus/api/logging-checks.js';
+import { checkLoggingTargets } from '@incus/api/server/logging-checks.js';
 import type { Store } from '@incus/db/store/store.js';
 import { compressionError } from '@incus/drivers/image/image-pack.js';
 import { type Caller, isTrusted } from '../access/caller.js';
@@ -35,7 +35,7 @@ import { SyslogListener } from '../events/syslog-listener.js';
 import { Log } from '../log.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { placementScriptletError } from '../instances/placement-scriptlet.js';
+import { placementScriptletError } from '../instances/placement/placement-scriptlet.js';
 import { BgpSpeaker } from '../networks/bgp/bgp-speaker.js';
 import { DnsServer } from '../networks/dns/dns-server.js';
 import { DriverFacts } from '../drivers/driver-facts.port.js';
@@ -46,7 +46,7 @@ import { type ExtensionList, ExtensionListOf } from './extensions.js';
 import { HttpsListener, type ListenAddresses } from './https-listener.js';
 import { requireKnownToMembers } from '../member/newer-keys.js';
 import { VERSION } from '../config/version.js';
-import { changedValues } from '@incus/api/stored-values.js';
+import { changedValues } from '@incus/api/values/stored-values.js';
 
 /** `/1.0`: who we are, what we can do, and the server's configuration. */
 @Injectable()

@@ -1,4 +1,4 @@
-import { API_EXTENSIONS } from '@incus/api/extensions.js';
+import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
 
 /**
  * Extensions that work here. A name goes in with the feature, never before: clients act on it.

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { StoragePoolsPost } from '@incus/api/storage-pool.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { getNode, listNodes } from '@incus/db/repositories/nodes.repository.js';
 import {
   defineStoragePool,

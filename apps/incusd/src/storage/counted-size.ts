@@ -1,11 +1,11 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import { hasDiskLimit } from '@incus/api/project-limits.js';
-import { formatByteSizeIec } from '@incus/api/units.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { hasDiskLimit } from '@incus/api/projects/project-limits.js';
+import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
 
 /**
  * A disk that is copied, imported, restored or received has the size of its source, while a project's disk limit counts the configured `size`.

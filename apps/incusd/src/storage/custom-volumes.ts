@@ -1,7 +1,7 @@
 import { conflict, invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { requireName, storageVolumeNameError } from '@incus/api/names.js';
-import type { StorageVolumesPost } from '@incus/api/storage-volume.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
+import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import {
   findStorageVolume,

@@ -1,4 +1,4 @@
-import { isTrue, quote } from '@incus/api/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { effectiveProject, findProject, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { RemovedNodes, VolumeRef } from '@incus/drivers/storage/driver.js';

@@ -1,7 +1,7 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { getStorageVolume, type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { diskBytesIn, diskBytesOf, diskIn, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesIn, diskBytesOf, diskIn, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
 import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { sizeOf } from '@incus/drivers/storage/volume-config.js';
 import { refOf } from './volume-names.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { StorageVolume, StorageVolumeFull, StorageVolumeState } from '@incus/api/storage-volume.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolume, StorageVolumeFull, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
 import type { Caller } from '../access/caller.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StorageVolumesService } from './storage-volumes.service.js';

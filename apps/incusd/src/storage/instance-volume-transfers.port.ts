@@ -1,5 +1,5 @@
 import type { ReceiveOrder, SendOrder, TransferScope, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { port } from '../port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 

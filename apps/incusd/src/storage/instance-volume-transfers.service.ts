@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { Undo } from '@incus/base/undo.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { diskBytesIn } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
 import type { PoolSpec, StorageDriver, VolumeRef } from '@incus/drivers/storage/driver.js';
 import {
   type ReceiveOrder,

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notImplemented } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import {

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 import { InstanceVolumesService } from './instance-volumes.service.js';

@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage-pool.js';
-import { StoragePoolPutPatchSchema, StoragePoolPutSchema, StoragePoolsPostSchema } from '@incus/api/storage-pool.schema.js';
+import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
+import { StoragePoolPutPatchSchema, StoragePoolPutSchema, StoragePoolsPostSchema } from '@incus/api/storage/storage-pool.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { filtered } from '../http/list.js';
 import { mergePatch } from '../http/patch.js';

@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { requireName, storagePoolNameError } from '@incus/api/names.js';
-import { quote } from '@incus/api/go-text.js';
-import { poolAllowed } from '@incus/api/project-restrictions.js';
-import type { ResourcesStoragePool } from '@incus/api/resources.js';
-import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage-pool.js';
-import { parseByteSize } from '@incus/api/units.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { requireName, storagePoolNameError } from '@incus/api/values/names.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { poolAllowed } from '@incus/api/projects/project-restrictions.js';
+import type { ResourcesStoragePool } from '@incus/api/host/resources.js';
+import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
 import {
   deleteStoragePool,
@@ -38,7 +38,7 @@ import { checkPoolKeys, ClusteredPools } from './clustered-pools.service.js';
 import { PoolsReconciler } from './pools.reconciler.js';
 import { POOL_NOTE, PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-import { validateChanges } from '@incus/api/stored-values.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
 
 /** What a pool is called while it cannot be used on the member that answers. */
 const UNAVAILABLE = 'Unavailable';

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { StoragePool } from '@incus/api/storage-pool.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { PoolMounts } from './pool-mounts.js';
 

@@ -3,17 +3,17 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { Readable } from 'node:stream';
 import { invalid } from '@incus/base/fault.js';
-import { decode } from '@incus/api/decode.js';
-import { compileFilter } from '@incus/api/filter.js';
-import { quote } from '@incus/api/go-text.js';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { StorageVolume, StorageVolumePost, StorageVolumePut } from '@incus/api/storage-volume.js';
+import { decode } from '@incus/api/values/decode.js';
+import { compileFilter } from '@incus/api/filter/filter.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolume, StorageVolumePost, StorageVolumePut } from '@incus/api/storage/storage-volume.js';
 import {
   StorageVolumePostSchema,
   StorageVolumePutPatchSchema,
   StorageVolumePutSchema,
   StorageVolumesPostSchema,
-} from '@incus/api/storage-volume.schema.js';
+} from '@incus/api/storage/storage-volume.schema.js';
 import { type Caller, link } from '../access/caller.js';
 import { readJson } from '../http/body.js';
 import { mergePatch } from '../http/patch.js';

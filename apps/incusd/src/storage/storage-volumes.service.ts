@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { StorageVolume, StorageVolumePut, StorageVolumesPost, StorageVolumeState } from '@incus/api/storage-volume.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolume, StorageVolumePut, StorageVolumesPost, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject, findProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
@@ -26,7 +26,7 @@ import {
   updateStorageVolume,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { diskBytesOf } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { sizeOf, withPoolPresets } from '@incus/drivers/storage/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { authorizerOf } from '../access/authorizer.js';
@@ -40,10 +40,10 @@ import { diskName, type NamedVolume, projectOfVolume, refOf, volumePlace, volume
 import { VolumeNotes } from './volume-notes.js';
 import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from './volume-turns.js';
-import { admitVolume } from '@incus/db/admission/admission.js';
-import { validateChanges } from '@incus/api/stored-values.js';
+import { admitVolume } from '@incus/db/repositories/admission/admission.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
-import { requireUsableDiskSize } from '@incus/api/usable-sizes.js';
+import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
 import { AttachedDisks } from './attached-disks.port.js';
 import { reconcileVolumeSize } from './disk-size-setting.js';
 

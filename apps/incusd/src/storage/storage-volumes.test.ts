@@ -2,8 +2,8 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { Profile } from '@incus/api/profile.js';
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;

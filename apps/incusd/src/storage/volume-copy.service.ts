@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid, notFound, notImplemented } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { StorageVolumesPost } from '@incus/api/storage-volume.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import {
@@ -38,10 +38,10 @@ import { VolumeSnapshotKind } from './volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from './volume-turns.js';
 import { isUsedByRunning } from './volume-users.js';
-import { admitArrivingVolume } from '@incus/db/admission/admission.js';
-import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
+import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
+import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { requireCountedSize } from './counted-size.js';
-import { validateChanges } from '@incus/api/stored-values.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
 import { reconcileVolumeSize } from './disk-size-setting.js';
 
 /** What is copied: a volume, or one of its snapshots. */

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Instance } from '@incus/api/instance.js';
-import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
 import type { FakeStep } from '@incus/drivers/storage/fake/fake.driver.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { quote } from '@incus/api/go-text.js';
-import { requireName, storageVolumeNameError } from '@incus/api/names.js';
-import type { StorageVolumePost } from '@incus/api/storage-volume.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
+import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
 import { volumeBackups } from '@incus/db/repositories/backups.repository.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
@@ -32,7 +32,7 @@ import { type OwnVolume, VolumeNotes } from './volume-notes.js';
 import { volumeSnapshotEvent } from './volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from './volume-turns.js';
 import { isUsedByRunning } from './volume-users.js';
-import { validateChanges } from '@incus/api/stored-values.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
 
 interface Plan {

@@ -1,6 +1,6 @@
-import { isTrue } from '@incus/api/go-text.js';
-import { removalNote } from '@incus/api/removed-keys.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { removalNote } from '@incus/api/values/removed-keys.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { otherIdentities, usedAuthGroups } from '@incus/db/takeover/source-certificates.js';
 import { AUTHORIZATION_KEY, authorizationScriptletError } from '../access/scriptlet/authorization-scriptlet.js';

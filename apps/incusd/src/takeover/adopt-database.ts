@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { splitServerConfig } from '@incus/api/server-config.js';
-import { serverConfigKey } from '@incus/api/server-config-keys.js';
+import { splitServerConfig } from '@incus/api/server/server-config.js';
+import { serverConfigKey } from '@incus/api/server/server-config-keys.js';
 import { invariant } from '@incus/base/invariant.js';
 import { readExported } from '@incus/db/export/restored-file.js';
 import { LocalStore } from '@incus/db/local/local-store.js';

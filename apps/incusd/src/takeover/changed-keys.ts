@@ -1,7 +1,7 @@
-import { removalNote } from '@incus/api/removed-keys.js';
-import { instanceConfigKey } from '@incus/api/instance-config-keys.js';
-import { serverConfigKey } from '@incus/api/server-config-keys.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import { removalNote } from '@incus/api/values/removed-keys.js';
+import { instanceConfigKey } from '@incus/api/instances/instance-config-keys.js';
+import { serverConfigKey } from '@incus/api/server/server-config-keys.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { change, type Finding, obstacle } from './finding.js';
 

@@ -8,10 +8,10 @@ import { MemberDisk } from '@incus/cluster/runtime/log/member-disk.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { LocalStore } from '@incus/db/local/local-store.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { sourceCertificates } from '@incus/db/takeover/source-certificates.js';
-import { logAddressFor } from '../cluster/member-log.js';
+import { logAddressFor } from '../cluster/log/member-log.js';
 import type { Paths } from '../config/settings.js';
 
 /** A member of the source's cluster, and of ours. */

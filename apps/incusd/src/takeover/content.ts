@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 
 /** A database of the source, or ours: both name their tables alike. */
 interface Readable {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { convert } from './convert.js';
 import type { SourceServer } from './source-server.js';

@@ -1,6 +1,6 @@
-import { WARNING_TYPES } from '@incus/api/warning-types.js';
+import { WARNING_TYPES } from '@incus/api/server/warning-types.js';
 import { NODE_ROLES } from '@incus/db/repositories/nodes.repository.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { foreignTables, writeTakenDatabase } from '@incus/db/takeover/taken-database.js';
 import { carryAccessRules } from './access-rules.js';

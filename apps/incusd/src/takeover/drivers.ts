@@ -1,7 +1,7 @@
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Settings } from '../config/settings.js';
 import type { DriverFactsService } from '../drivers/driver-facts.service.js';
-import { ConfigChecks } from '../instances/config-checks.js';
+import { ConfigChecks } from '../instances/admission/config-checks.js';
 import type { Log } from '../log.js';
 import type { ServerCertificate } from '../member/certificate.js';
 import type { Peers } from '../member/peers.js';

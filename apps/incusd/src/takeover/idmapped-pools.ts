@@ -1,12 +1,12 @@
 import { release } from 'node:os';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
-import { isAtLeast } from '@incus/drivers/instance/qemu/qemu-version.js';
+import { isAtLeast } from '@incus/drivers/instance/qemu/host/qemu-version.js';
 import type { PoolSpec } from '@incus/drivers/storage/driver.js';
 import { fileSystemOf } from '@incus/drivers/storage/file-systems.js';
 import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';

@@ -1,8 +1,8 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { arriving } from '@incus/api/device-config.js';
+import { arriving } from '@incus/api/devices/device-config.js';
 import { messageOf } from '@incus/base/fault.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import type { View } from '@incus/db/store/store.js';
 import { viewOf } from '@incus/db/store/views.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
@@ -15,7 +15,7 @@ import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repos
 import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
 import type { Paths } from '../config/settings.js';
-import { refuseUnsupportedRun } from '../instances/config-checks.js';
+import { refuseUnsupportedRun } from '../instances/admission/config-checks.js';
 import { networkDriver } from '../networks/network-drivers.port.js';
 import { checkZoneConfig } from '../networks/zones/zone-checks.js';
 import { checkProjectConfig } from '../projects/project-config.js';

@@ -1,11 +1,11 @@
-import type { Instance } from '@incus/api/instance.js';
-import type { Warning } from '@incus/api/warning.js';
-import { isFalseOrEmpty } from '@incus/api/go-text.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { Warning } from '@incus/api/server/warning.js';
+import { isFalseOrEmpty } from '@incus/api/values/go-text.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/calls.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { until } from './daemon-place.js';
 

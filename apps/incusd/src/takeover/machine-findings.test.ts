@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { architectureId } from '@incus/api/architecture.js';
+import { architectureId } from '@incus/api/values/architecture.js';
 import { judgeMachines, type Machine } from './machine-findings.js';
 
 const vm = (name: string, more: Partial<Machine> = {}): Machine => ({

@@ -1,8 +1,8 @@
-import { architectureOf } from '@incus/api/architecture.js';
+import { architectureOf } from '@incus/api/values/architecture.js';
 import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { checkMachineHost, type MachineChecks } from '@incus/drivers/instance/qemu/qemu-checks.js';
-import { machineNeeds } from '../instances/machine-needs.js';
+import { checkVmHost, type VmChecks } from '@incus/drivers/instance/qemu/qemu-checks.js';
+import { machineNeeds } from '../instances/core/vm-requirements.js';
 import { change, type Finding, obstacle } from './finding.js';
 
 export type Machine = Pick<InstanceRecord, 'name' | 'project' | 'architecture' | 'stateful' | 'expandedConfig' | 'expandedDevices'> & {
@@ -19,11 +19,11 @@ export async function machineFindings(view: View, nodeId: number, agentPath: str
   const machines = listInstances(view, undefined)
     .filter((instance) => instance.type === 'virtual-machine' && instance.nodeId === nodeId)
     .map((instance) => ({ ...instance, hasStatefulSnapshots: withSnapshots.has(instance.id) }));
-  return machines.length === 0 ? [] : judgeMachines(machines, await checkMachineHost(agentPath));
+  return machines.length === 0 ? [] : judgeMachines(machines, await checkVmHost(agentPath));
 }
 
 /** One finding for each cause, with the VMs that it affects. Pure. */
-export function judgeMachines(machines: readonly Machine[], { architecture, checks }: MachineChecks): Finding[] {
+export function judgeMachines(machines: readonly Machine[], { architecture, checks }: VmChecks): Finding[] {
   const about = (affected: readonly Machine[], kind: typeof obstacle, what: string, advice: string): Finding[] =>
     affected.length === 0 ? [] : [kind(namesOf(affected), what, advice)];
   const needs = new Map(machines.map((machine) => [machine, machineNeeds(machine)]));

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { instanceKey } from '../instances/instance-spec.js';
+import { instanceKey } from '../instances/core/instance-spec.js';
 import { namesIn, POOL_FOLDERS, takeoverFolder, type TakeoverJournal } from './journal.js';
 
 /** What only the source can use, or what the daemon makes again. */

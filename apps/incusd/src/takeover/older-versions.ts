@@ -1,4 +1,4 @@
-import type { Connection } from '@incus/db/store/connection.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 
 /** Adds the rows and values that LXD would have added in its own upgrades. */

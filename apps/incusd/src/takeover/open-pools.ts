@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { conflict, Fault, messageOf, notFound } from '@incus/base/fault.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
 import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';

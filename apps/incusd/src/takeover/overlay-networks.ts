@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { Fault } from '@incus/base/fault.js';
-import { Connection } from '@incus/db/store/connection.js';
+import { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { Northbound } from '@incus/drivers/network/ovn/northbound.js';
 import { ownerOf } from '@incus/drivers/network/ovn/own-rows.js';

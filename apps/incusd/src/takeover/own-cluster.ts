@@ -1,8 +1,8 @@
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { path } from '@incus/client/calls.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import { clientOf, type DaemonPlace, until } from './daemon-place.js';
 import { sqlOf } from './source-server.js';
 

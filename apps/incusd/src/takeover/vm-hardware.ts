@@ -1,5 +1,5 @@
-import { VM_HARDWARE_KEY, type VmHardware } from '@incus/api/vm-hardware.js';
-import type { Connection } from '@incus/db/store/connection.js';
+import { VM_HARDWARE_KEY, type VmHardware } from '@incus/api/instances/vm-hardware.js';
+import type { Connection } from '@incus/db/sqlite/connection.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import type { SourceServer } from './source-server.js';
 

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 
 type Judged = Parameters<StorageDriver['validateVolume']>;

@@ -1,7 +1,7 @@
 /** The daemon connects from the host's network. A client of a restricted project does not get to choose where to. */
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { imageServerAllowed, isRestrictedProject } from '@incus/api/project-restrictions.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { imageServerAllowed, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { blocks } from '@incus/api/project-restrictions.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { blocks } from '@incus/api/projects/project-restrictions.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 

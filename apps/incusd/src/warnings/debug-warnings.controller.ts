@@ -1,6 +1,6 @@
 import { Controller, Inject, Post } from '@nestjs/common';
 import { z } from 'zod';
-import { text } from '@incus/api/go-json.schema.js';
+import { text } from '@incus/api/values/go-json.schema.js';
 import { type Reply, sync } from '../http/reply.js';
 import { Json } from '../http/request.js';
 import { type DebugWarning, WarningsService } from './warnings.service.js';

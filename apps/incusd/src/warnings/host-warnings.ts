@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { WarningKind } from '@incus/api/warning-types.js';
+import type { WarningKind } from '@incus/api/server/warning-types.js';
 import { lackOfApparmor } from '@incus/drivers/host/apparmor.js';
 import { type CgroupLayout, detectCgroups } from '@incus/drivers/host/cgroup.js';
 import { Settings } from '../config/settings.js';

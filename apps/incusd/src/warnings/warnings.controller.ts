@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Patch, Put } from '@nestjs/common';
-import type { WarningPut } from '@incus/api/warning.js';
-import { WarningPutPatchSchema, WarningPutSchema } from '@incus/api/warning.schema.js';
+import type { WarningPut } from '@incus/api/server/warning.js';
+import { WarningPutPatchSchema, WarningPutSchema } from '@incus/api/server/warning.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';
 import { type Reply, sync } from '../http/reply.js';

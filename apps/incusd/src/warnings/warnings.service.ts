@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { Warning, WarningPut } from '@incus/api/warning.js';
-import { type WarningEntity, type WarningKind, WARNING_TYPES } from '@incus/api/warning-types.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { Warning, WarningPut } from '@incus/api/server/warning.js';
+import { type WarningEntity, type WarningKind, WARNING_TYPES } from '@incus/api/server/warning-types.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import {
   deleteWarning,

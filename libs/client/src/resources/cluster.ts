@@ -1,4 +1,4 @@
-import type { Cluster, ClusterGroup, ClusterGroupsPost, ClusterMember, ClusterMemberState } from '@incus/api/cluster.js';
+import type { Cluster, ClusterGroup, ClusterGroupsPost, ClusterMember, ClusterMemberState } from '@incus/api/cluster/cluster.js';
 import type { IncusClient } from '../incus-client.js';
 import { encodeJoinToken, joinTokenOf } from '../join-token.js';
 import type { Task, TaskOptions } from '../task.js';

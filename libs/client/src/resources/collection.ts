@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { CallOptions } from '../calls.js';
 import { hasStatus } from '../api-error.js';
 import type { IncusClient } from '../incus-client.js';

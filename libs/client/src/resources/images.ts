@@ -1,8 +1,8 @@
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ImageAliasesEntry, ImageAliasesPost } from '@incus/api/image-alias.js';
-import type { Image, ImagesPost, ImagesPostSource } from '@incus/api/image.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { ImageAliasesEntry, ImageAliasesPost } from '@incus/api/images/image-alias.js';
+import type { Image, ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { plainFileName } from '../file-name.js';
 import type { DownloadedImage, ImageFiles } from '../image-transfer.js';
 import type { IncusClient } from '../incus-client.js';

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type {
   Instance,
   InstanceFull,
@@ -7,10 +7,10 @@ import type {
   InstanceSource,
   InstancesPost,
   InstanceTypeName,
-} from '@incus/api/instance.js';
-import type { InstanceConsolePost } from '@incus/api/instance-console.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
-import type { InstanceAction, InstanceState } from '@incus/api/instance-state.js';
+} from '@incus/api/instances/instance.js';
+import type { InstanceConsolePost } from '@incus/api/instances/instance-console.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import type { InstanceAction, InstanceState } from '@incus/api/instances/instance-state.js';
 import { ApiError, OperationError } from '../api-error.js';
 import type { ConsoleSession } from '../console-session.js';
 import type { ExecSession, ExecStreams } from '../exec-session.js';

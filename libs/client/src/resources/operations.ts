@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '../incus-client.js';
 import { path } from '../incus-client.js';
 import { RunningOperation } from '../running-operation.js';

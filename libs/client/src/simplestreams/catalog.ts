@@ -1,6 +1,6 @@
-import { supportedArchitectures } from '@incus/api/architecture.js';
-import type { Image } from '@incus/api/image.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
+import { supportedArchitectures } from '@incus/api/values/architecture.js';
+import type { Image } from '@incus/api/images/image.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import { preferenceOf, type StreamImage } from './products.js';
 
 interface CatalogAlias extends ImageAliasesEntry {

@@ -1,5 +1,5 @@
-import { ARCHITECTURES } from '@incus/api/architecture.js';
-import type { Image } from '@incus/api/image.js';
+import { ARCHITECTURES } from '@incus/api/values/architecture.js';
+import type { Image } from '@incus/api/images/image.js';
 
 /** A file of an image as its server's index has it. */
 export interface StreamFile {

@@ -1,4 +1,4 @@
-import { architectureOfNode } from '@incus/api/architecture.js';
+import { architectureOfNode } from '@incus/api/values/architecture.js';
 import { StatusFault } from '../web/download.js';
 import { readText, type WebClient } from '../web/web-client.js';
 import { StreamCatalog } from './catalog.js';

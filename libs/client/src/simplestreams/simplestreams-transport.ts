@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { errorEnvelope } from '@incus/api/envelope.js';
+import { errorEnvelope } from '@incus/api/values/envelope.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { Transport, TransportRequest, Upgraded } from '../transport.js';
 import { download } from '../web/download.js';

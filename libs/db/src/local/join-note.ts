@@ -1,4 +1,4 @@
-import type { Connection } from '../store/connection.js';
+import type { Connection } from '../sqlite/connection.js';
 
 /** A log's folder, and where it listens. */
 interface Place {

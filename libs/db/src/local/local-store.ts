@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { invariant } from '@incus/base/invariant.js';
-import { Connection } from '../store/connection.js';
+import { Connection } from '../sqlite/connection.js';
 import type { LogPeer } from '@incus/cluster/ports/replicated-log.js';
 import { migrate, type Migration } from '../migrations/migrate.js';
 import { beforeJoin, JOIN_TABLE, type JoinNote, readJoinNote, writeJoinNote } from './join-note.js';

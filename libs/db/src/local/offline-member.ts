@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { Fault } from '@incus/base/fault.js';
 import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
-import { Connection } from '../store/connection.js';
+import { Connection } from '../sqlite/connection.js';
 import { type GivenUp, type LogPlace, LocalStore, type RaftMove, type RaftNode } from './local-store.js';
 
 /** What tools read and change of a member's own database while its daemon does not run. */

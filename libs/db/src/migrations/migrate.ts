@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { Connection } from '../store/connection.js';
+import type { Connection } from '../sqlite/connection.js';
 
 /** One step of the schema. Steps are never edited once released: a database remembers only how far it got. */
 export interface Migration {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/audit.js';
+import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
 import type { Tx, View } from '../store/store.js';
 
 interface Row {

@@ -1,6 +1,6 @@
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import type { AuthRole } from '@incus/api/auth-group.js';
-import { quote } from '@incus/api/go-text.js';
+import type { AuthRole } from '@incus/api/access/auth-group.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../store/store.js';
 import { ONLY_ON_NODE } from './nodes.repository.js';
 

@@ -1,5 +1,5 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { instancesBackups, storageVolumesBackups } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 

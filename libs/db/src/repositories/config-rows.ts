@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx } from '../store/store.js';
 
 /** Numbers of device types in the `type` column, as Incus has them. */

@@ -1,5 +1,5 @@
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { images, imagesNodes, imagesSource } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig } from './config-rows.js';

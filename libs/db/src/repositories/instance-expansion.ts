@@ -1,4 +1,4 @@
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { sortedMap } from './config-rows.js';
 
 /** Later profiles win over earlier ones, the instance's own over all. Maps that add nothing are shared, not copied. */

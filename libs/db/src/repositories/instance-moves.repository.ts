@@ -1,7 +1,7 @@
 import { conflict, notFound } from '@incus/base/fault.js';
 import type { Tx, View } from '../store/store.js';
-import { admitInstance } from '../admission/admission.js';
-import { requireBackupsAllowed, requireSnapshotsAllowed, requireVolumeOptions } from '../admission/project-rules.js';
+import { admitInstance } from './admission/admission.js';
+import { requireBackupsAllowed, requireSnapshotsAllowed, requireVolumeOptions } from './admission/project-rules.js';
 import { findInstanceById, type InstanceContent, type InstanceRecord, layersOf } from './instances.repository.js';
 import { effectiveProject } from './projects.repository.js';
 import { findStorageVolume } from './storage-volume-rows.js';

@@ -1,11 +1,11 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { instancesSnapshots } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from './config-rows.js';
 import { findInstance, type InstanceRecord } from './instances.repository.js';
-import { requireSnapshotsAllowed } from '../admission/project-rules.js';
+import { requireSnapshotsAllowed } from './admission/project-rules.js';
 
 /** What a snapshot holds of its own. Everything else, profiles included, is its instance's of today. */
 export interface InstanceSnapshotRecord {

@@ -1,9 +1,9 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { withoutEmptyOptions } from '@incus/api/devices.js';
-import { quote } from '@incus/api/go-text.js';
-import { admitInstance } from '../admission/admission.js';
-import type { JudgedInstance } from '../admission/judged.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { withoutEmptyOptions } from '@incus/api/devices/devices.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { admitInstance } from './admission/admission.js';
+import type { JudgedInstance } from './admission/judged.js';
 import { instances } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from './config-rows.js';

@@ -1,6 +1,6 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { NetworkAclRule } from '@incus/api/network-acl.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { networksAcls } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';

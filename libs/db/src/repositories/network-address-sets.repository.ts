@@ -1,5 +1,5 @@
 import { notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { networksAddressSets } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';

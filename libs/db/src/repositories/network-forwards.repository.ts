@@ -1,5 +1,5 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { NetworkForwardPort } from '@incus/api/network-forward.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 import { networksForwards } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';

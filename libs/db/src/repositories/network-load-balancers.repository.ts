@@ -1,5 +1,5 @@
-import type { NetworkLoadBalancerBackend, NetworkLoadBalancerPort } from '@incus/api/network-load-balancer.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { NetworkLoadBalancerBackend, NetworkLoadBalancerPort } from '@incus/api/networks/network-load-balancer.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';
 

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';
 

@@ -1,6 +1,6 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { NetworkZoneRecordEntry } from '@incus/api/network-zone.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { NetworkZoneRecordEntry } from '@incus/api/networks/network-zone.js';
 import { networksZones, networksZonesRecords } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';

@@ -1,7 +1,7 @@
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { quote } from '@incus/api/go-text.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { networks, networksNodes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { memberConfigJson, parseConfig, replaceMemberConfig } from './config-rows.js';

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { View } from '../store/store.js';
 import { configJson, parseConfig } from './config-rows.js';
 import { findInstanceById, type InstanceRecord } from './instances.repository.js';

@@ -1,6 +1,6 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { admitProfile } from '../admission/admission.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { admitProfile } from './admission/admission.js';
 import { profiles } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from './config-rows.js';

@@ -1,18 +1,18 @@
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import {
   type CountedInstance,
   type CountedProfile,
   type CountedVolume,
   imageBudget,
   type ProjectContents,
-} from '@incus/api/project-limits.js';
+} from '@incus/api/projects/project-limits.js';
 import type { View } from '../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices } from './config-rows.js';
 import { expand } from './instance-expansion.js';
 import { instanceRows } from './instance-rows.js';
 import { findProject, getProject, type ProjectRecord } from './projects.repository.js';
-import type { JudgedInstance } from '../admission/judged.js';
+import type { JudgedInstance } from './admission/judged.js';
 
 /** Numbers of types, as in the `type` columns of instances and volumes. */
 const VIRTUAL_MACHINE = 1;

@@ -1,6 +1,6 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { projects } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';

@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { config } from '../entities/all.js';
 import { remembered } from '../store/remembered.js';
 import type { Tx, View } from '../store/store.js';

@@ -1,6 +1,6 @@
 /** Reads of single volumes. They are apart from the writes because admission, which those call, needs them. */
 import { notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { View } from '../store/store.js';
 import { configJson, parseConfig } from './config-rows.js';
 

@@ -1,10 +1,10 @@
 import { conflict } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { storageVolumesSnapshots } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';
 import { findVolumeById } from './storage-volume-rows.js';
-import { requireSnapshotsAllowed, requireVolumeOptions } from '../admission/project-rules.js';
+import { requireSnapshotsAllowed, requireVolumeOptions } from './admission/project-rules.js';
 
 export interface StorageVolumeSnapshotRecord {
   readonly id: number;

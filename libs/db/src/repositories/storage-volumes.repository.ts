@@ -1,7 +1,7 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { admitVolume } from '../admission/admission.js';
-import { requireBackupsAllowed, requireSnapshotsAllowed } from '../admission/project-rules.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { admitVolume } from './admission/admission.js';
+import { requireBackupsAllowed, requireSnapshotsAllowed } from './admission/project-rules.js';
 import { storageVolumes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { devicesJson, parseDevices, replaceConfig, replaceDevices } from './config-rows.js';

@@ -1,5 +1,5 @@
-import { isTrue } from '@incus/api/go-text.js';
-import { isWindows, VM_HARDWARE_KEY, type VmHardware } from '@incus/api/vm-hardware.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { isWindows, VM_HARDWARE_KEY, type VmHardware } from '@incus/api/instances/vm-hardware.js';
 import type { Tx, View } from '../store/store.js';
 import { type InstanceRecord, listInstancesOfMember, patchInstanceConfig } from './instances.repository.js';
 

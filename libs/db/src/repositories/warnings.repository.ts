@@ -1,5 +1,5 @@
 import { invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import {
   WARNING_ENTITIES,
   type WarningEntity,
@@ -7,7 +7,7 @@ import {
   warningKindOf,
   type WarningStatus,
   WARNING_TYPES,
-} from '@incus/api/warning-types.js';
+} from '@incus/api/server/warning-types.js';
 import type { Tx, View } from '../store/store.js';
 
 /** Numbers of states in the `status` column, from 1. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { runSql } from './admin-sql.js';
-import { Connection } from './connection.js';
+import { Connection } from '../sqlite/connection.js';
 
 let dir: string;
 let connection: Connection;

@@ -1,5 +1,5 @@
 import type Database from 'better-sqlite3';
-import type { Connection } from './connection.js';
+import type { Connection } from '../sqlite/connection.js';
 
 /** One statement's outcome, in the contract's field order. */
 export interface SqlResult {

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import { type CapturedChange, createCapture, forgetCaptured, takeCaptured } from './capture.js';
-import { type Connection, isAboutState } from './connection.js';
+import { type Connection, isAboutState } from '../sqlite/connection.js';
 import { overtakenAgain } from './course.js';
 import { judgedBefore, refuse, remember } from './history.js';
 import { smallerOutcomes } from './large-deletions.js';

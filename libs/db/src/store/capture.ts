@@ -1,4 +1,4 @@
-import type { Connection } from './connection.js';
+import type { Connection } from '../sqlite/connection.js';
 
 export type CellValue = string | number | null;
 

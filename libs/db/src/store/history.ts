@@ -1,4 +1,4 @@
-import type { Connection } from './connection.js';
+import type { Connection } from '../sqlite/connection.js';
 import type { StoreRules } from './rules.js';
 import type { Commit, Revision } from './store.types.js';
 import { decodeOutcome, encodeOutcome, type Outcome } from './write-set.js';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { migrations } from '../migrations/all.js';
 import { migrate } from '../migrations/migrate.js';
-import { Connection } from './connection.js';
+import { Connection } from '../sqlite/connection.js';
 import { reserveBlock } from './id-allocator.js';
 import type { Tx } from './store.types.js';
 

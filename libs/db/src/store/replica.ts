@@ -10,7 +10,7 @@ import { DataSource } from 'typeorm';
 import { entities } from '../entities/all.js';
 import { checkKnown, schemaVersion } from '../migrations/migrate.js';
 import { Applier } from './applier.js';
-import { configure, Connection, sqliteCode, useSmallPages } from './connection.js';
+import { configure, Connection, sqliteCode, useSmallPages } from '../sqlite/connection.js';
 import { createHistory } from './history.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import type { Revision } from './store.types.js';

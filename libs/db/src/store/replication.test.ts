@@ -5,7 +5,7 @@ import type { ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import { Replicas } from '../../../../test/fixtures/replicas.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { profiles } from '../entities/all.js';
-import type { Connection } from './connection.js';
+import type { Connection } from '../sqlite/connection.js';
 import { type Commit, Store, type Tx } from './store.js';
 
 let replicas: Replicas;

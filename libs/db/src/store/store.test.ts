@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { openStore } from '../../../../test/fixtures/store.js';
 import { entities, profiles } from '../entities/all.js';
 import type { Commit, Store } from './store.js';
-import { Connection } from './connection.js';
+import { Connection } from '../sqlite/connection.js';
 
 let folder: string;
 let store: Store;

@@ -1,10 +1,10 @@
-import { CLUSTER_NOT_ASKED } from '@incus/api/majority.js';
+import { CLUSTER_NOT_ASKED } from '@incus/api/cluster/majority.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { CommittedCommand, LogSink, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import { checkKnown, schemaVersion } from '../migrations/migrate.js';
 import type { Verdict } from './applier.js';
-import { Connection, isDamage, sqliteCode } from './connection.js';
+import { Connection, isDamage, sqliteCode } from '../sqlite/connection.js';
 import { commitsAfter, judgedBefore } from './history.js';
 import { canAgree, detailOf, isFull, PATIENCE, type Patience, Proposals, whyUnavailable } from './proposals.js';
 import { Replica } from './replica.js';

@@ -1,7 +1,7 @@
 import type { EntityManager } from 'typeorm';
-import type { EventLifecycle } from '@incus/api/event.js';
+import type { EventLifecycle } from '@incus/api/server/event.js';
 import type { CapturedChange } from './capture.js';
-import type { RunResult, SqlValue } from './connection.js';
+import type { RunResult, SqlValue } from '../sqlite/connection.js';
 
 /** Number of committed transactions so far; the position of a change in the feed. The same on every member. */
 export type Revision = number;

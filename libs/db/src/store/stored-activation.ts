@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { Connection } from './connection.js';
+import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
 export type Activation = 'auto-started instances' | 'scheduled instance snapshots' | 'scheduled volume snapshots';

@@ -1,5 +1,5 @@
 import { type CapturedChange, capturedTables, type CellValue } from './capture.js';
-import type { Connection, SqlValue } from './connection.js';
+import type { Connection, SqlValue } from '../sqlite/connection.js';
 
 type Row = Readonly<Record<string, CellValue>>;
 

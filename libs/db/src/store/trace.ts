@@ -2,8 +2,8 @@ import { hash } from 'node:crypto';
 import type Database from 'better-sqlite3';
 import { invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { isAboutState, sqliteCode, type SqlValue } from './connection.js';
-import { StatementCache } from './statement-cache.js';
+import { isAboutState, sqliteCode, type SqlValue } from '../sqlite/connection.js';
+import { StatementCache } from '../sqlite/statement-cache.js';
 import { drawsUnseenIds, refusalOf, unrepeatablePart } from './statement-kinds.js';
 
 /** How a statement was asked: all rows, the first one, all as arrays, or only how many it changed. */

@@ -3,7 +3,7 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { Verdict } from './applier.js';
 import { takeCaptured } from './capture.js';
-import { isDamage, noRoomOr } from './connection.js';
+import { isDamage, noRoomOr } from '../sqlite/connection.js';
 import { type Course, mayBeStale, nameOf, newCourse, overtakenAgain } from './course.js';
 import { IdAllocator, IdsExhausted, isKeyUsed, reserveBlock } from './id-allocator.js';
 import type { Proposals } from './proposals.js';

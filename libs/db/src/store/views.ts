@@ -1,5 +1,5 @@
 import { invariant } from '@incus/base/invariant.js';
-import type { Connection } from './connection.js';
+import type { Connection } from '../sqlite/connection.js';
 import type { Replica } from './replica.js';
 import type { CommittedEvent, Revision, Tx, View } from './store.types.js';
 

@@ -1,6 +1,6 @@
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { CapturedChange } from './capture.js';
-import type { SqlValue } from './connection.js';
+import type { SqlValue } from '../sqlite/connection.js';
 import type { Overtaken } from './row-turns.js';
 import type { CommittedEvent, Revision } from './store.types.js';
 import type { StatementMode, TracedStatement } from './trace.js';

@@ -1,4 +1,4 @@
-import type { Connection } from '../store/connection.js';
+import type { Connection } from '../sqlite/connection.js';
 import type { SourceDatabase } from './source-database.js';
 
 interface Certificate {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import Database from 'better-sqlite3';
-import type { SqlValue } from '../store/connection.js';
+import type { SqlValue } from '../sqlite/connection.js';
 
 /** The database of an LXD or of a stock Incus, in memory: what is read from it is one state. */
 export class SourceDatabase {

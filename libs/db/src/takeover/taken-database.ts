@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { Fault } from '@incus/base/fault.js';
 import { migrate } from '../migrations/migrate.js';
 import { migrations } from '../migrations/all.js';
-import { Connection, type SqlValue } from '../store/connection.js';
+import { Connection, type SqlValue } from '../sqlite/connection.js';
 import { beginReplica } from '../store/replica.js';
 import { copyCertificates } from './source-certificates.js';
 import type { SourceDatabase } from './source-database.js';

@@ -1,7 +1,7 @@
 import { migrations } from '../migrations/all.js';
 import { migrate } from '../migrations/migrate.js';
 import { listNodes, type NodeRecord } from '../repositories/nodes.repository.js';
-import { Connection } from '../store/connection.js';
+import { Connection } from '../sqlite/connection.js';
 import type { View } from '../store/store.js';
 import { viewOf } from '../store/views.js';
 

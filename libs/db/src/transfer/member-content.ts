@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { Store, Tx, View } from '../store/store.js';
 import {
   deleteParts,

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import type { SqlValue } from '../store/connection.js';
+import type { SqlValue } from '../sqlite/connection.js';
 import type { Tx, View } from '../store/store.js';
 
 /**

@@ -1,7 +1,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
-import { parseBackupConfig, parseBackupIndex } from '../image/backup-index.js';
-import { parseMetadataYaml, parseWrittenMetadata } from '../image/metadata-yaml.js';
+import { parseBackupConfig, parseBackupIndex } from './backup-index.js';
+import { parseMetadataYaml, parseWrittenMetadata } from './metadata-yaml.js';
 
 /** What is made of a document, by name: functions do not travel between threads. */
 export const READERS = {

@@ -1,6 +1,6 @@
 /** AppArmor on this host: whether it can be used, and how profiles are written, checked, loaded and unloaded. */
 import { readFile, writeFile } from 'node:fs/promises';
-import { isFalse } from '@incus/api/go-text.js';
+import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { findProgram } from './find-program.js';
 import { ifPresent, isPresent } from './if-present.js';

@@ -1,5 +1,5 @@
 /** Building blocks of `incus admin doctor`. A probe changes nothing and remembers nothing. */
-import type { HostCheck } from '@incus/api/doctor.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { ApparmorLack } from './apparmor.js';
 import { findProgram } from './find-program.js';

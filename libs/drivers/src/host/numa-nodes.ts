@@ -1,4 +1,4 @@
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { invalid } from '@incus/base/fault.js';
 import { SysTree } from './resources/sys-tree.js';
 

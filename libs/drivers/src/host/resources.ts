@@ -1,5 +1,5 @@
 import { faultFrom } from '@incus/base/fault.js';
-import type { Resources } from '@incus/api/resources.js';
+import type { Resources } from '@incus/api/host/resources.js';
 import { readCpu } from './resources/cpu.js';
 import { DeviceNames } from './resources/device-names.js';
 import { readDisks } from './resources/disks.js';

@@ -1,6 +1,8 @@
 import { invalid } from '@incus/base/fault.js';
-import type { KeepsNode } from '../storage/driver.js';
 import type { TarEntry } from './tar-format.js';
+
+/** Asked for each device node of an archive, by its path in the volume: whether to create it. */
+export type KeepsNode = (path: string) => boolean;
 
 /**
  * Where an archive is unpacked: the volume (unified image, or the metadata of a split one), or the `rootfs` below it; the volume of

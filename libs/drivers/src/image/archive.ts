@@ -2,7 +2,7 @@ import { chmod, lstat, mkdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
 import { start, type RunningProcess } from '../host/process.js';
-import { fileDisk, type VolumeDisk } from '../storage/disk-file.js';
+import { fileDisk, type VolumeDisk } from '../disk/disk-file.js';
 import { ArchivePolicy, type ArchiveArea, PACKED_DISK, type UnpackLimits } from './archive-policy.js';
 import { GatheringWriter, openArchive } from './archive-stream.js';
 import { detectPacking } from './compression.js';

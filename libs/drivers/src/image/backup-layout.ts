@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { DISK_FILE, requireDisk, type VolumeDisk } from '../storage/disk-file.js';
-import type { KeepsNode } from '../storage/driver.js';
+import { DISK_FILE, requireDisk, type VolumeDisk } from '../disk/disk-file.js';
+import type { KeepsNode } from './archive-policy.js';
 import type { ArchiveArea } from './archive-policy.js';
 import type { BackedUpTree } from './backup-pack.js';
 import { unpackBackupDisk, unpackBackupTree } from './backup-unpack.js';

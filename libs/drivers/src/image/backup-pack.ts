@@ -1,7 +1,7 @@
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { allPieces } from '../storage/disk-content.js';
-import { bytesOfDisk } from '../storage/disk-file.js';
+import { allPieces } from '../disk/disk-content.js';
+import { bytesOfDisk } from '../disk/disk-file.js';
 import { packTar } from './image-pack.js';
 import { encodeEntry, padding } from './tar-format.js';
 

@@ -2,14 +2,14 @@ import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { fillDisk, inOrder } from '../storage/disk-content.js';
-import type { VolumeDisk } from '../storage/disk-file.js';
-import type { KeepsNode } from '../storage/driver.js';
+import { fillDisk, inOrder } from '../disk/disk-content.js';
+import type { VolumeDisk } from '../disk/disk-file.js';
+import type { KeepsNode } from './archive-policy.js';
 import { unpackArchive } from './archive.js';
 import { type ArchiveArea, ArchivePolicy, normalName, type UnpackLimits } from './archive-policy.js';
 import { openArchive } from './archive-stream.js';
 import { readDocument } from '../documents/read-document.js';
-import { DESCRIPTION_BYTES_MAX, type ReadConfig, type ReadIndex, type ReadVolumeConfig } from './backup-index.js';
+import { DESCRIPTION_BYTES_MAX, type ReadConfig, type ReadIndex, type ReadVolumeConfig } from '../documents/backup-index.js';
 import type { TarEntry } from './tar-format.js';
 import { TarReader } from './tar-reader.js';
 

@@ -24,9 +24,9 @@ import {
   backupIndexYaml,
   parseBackupConfig,
   parseBackupIndex,
-} from './backup-index.js';
+} from '../documents/backup-index.js';
 import { packBackup } from './backup-pack.js';
-import { fileDisk } from '../storage/disk-file.js';
+import { fileDisk } from '../disk/disk-file.js';
 import { type BackupLayout, CONTAINER_LAYOUT, packedParts, treeOf, unpackParts } from './backup-layout.js';
 import { readBackupIndex, unpackBackupTree } from './backup-unpack.js';
 import { encodeEntry, endOfArchive, padding, type TarEntry } from './tar-format.js';

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { holds } from '../../../../test/simulation/holds.js';
 import type { Seeded } from '../../../../test/simulation/seeded.js';
-import { descriptionYaml } from './description-yaml.js';
+import { descriptionYaml } from '../documents/description-yaml.js';
 
 const PIECES = [
   ...['a', 'Z', '0', '7', 'ü', '漢', '🦭', ' ', '  ', '\n', '\n\n', '\r', '\t', '\u0000', '\u0085', '\u2028', '\ufeff'],

@@ -3,7 +3,7 @@ import { chmod, chown, lstat, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { NOBODY } from '../host/process.js';
-import { bytesOfDisk, type VolumeDisk } from '../storage/disk-file.js';
+import { bytesOfDisk, type VolumeDisk } from '../disk/disk-file.js';
 import { type CheckedDisk, checkDisk } from './disk-check.js';
 import { unreadable } from './disk-faults.js';
 import { HEAD_BYTES, SECTOR_BYTES } from './disk-format.js';

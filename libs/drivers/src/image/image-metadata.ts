@@ -1,5 +1,5 @@
-import { architectureId } from '@incus/api/architecture.js';
-import type { ImageMetadata } from '@incus/api/image-metadata.js';
+import { architectureId } from '@incus/api/values/architecture.js';
+import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import { invalid } from '@incus/base/fault.js';
 import { readDocument } from '../documents/read-document.js';
 import { normalName } from './archive-policy.js';

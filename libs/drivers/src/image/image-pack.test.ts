@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { compressionError, imageMetadataYaml, packImage, packSplitImage } from './image-pack.js';
 import { readImageMetadata } from './image-metadata.js';
-import { parseMetadataYaml } from './metadata-yaml.js';
+import { parseMetadataYaml } from '../documents/metadata-yaml.js';
 
 const METADATA = {
   architecture: 'x86_64',

@@ -1,5 +1,5 @@
 /** Guests from a foreign disk know nothing of Incus: they have no agent, and cloud-init reads its drive. */
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 export const isImportedGuest = (config: ConfigMap): boolean => (config['image.imported_from'] ?? '') !== '';
 

@@ -1,7 +1,7 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { parseFileMode } from '@incus/api/file-mode.js';
-import type { ImageMetadataTemplate } from '@incus/api/image-metadata.js';
+import { parseFileMode } from '@incus/api/values/file-mode.js';
+import type { ImageMetadataTemplate } from '@incus/api/images/image-metadata.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { readDocument } from '../documents/read-document.js';
 import { ConfinedTree, type NewFile } from './confined-tree.js';

@@ -1,9 +1,9 @@
 import type { StageListener } from './start-stages.js';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable, Writable } from 'node:stream';
-import type { InstanceState } from '@incus/api/instance-state.js';
-import type { VlanLink } from '../network/vlan-links.js';
-import type { NicRules } from '../network/nic-filter.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import type { VlanLink } from '../network/links/vlan-links.js';
+import type { NicRules } from '../network/firewall/nic-filter.js';
 import type { DiskLimits, DiskSpec } from './disk.js';
 import type { PciSpec, UsbSpec, VirtualFunctionSpec } from './host-device.js';
 import type { MadeSource } from './made-source.js';
@@ -346,7 +346,7 @@ export interface LiveOrder {
 
 /**
  * Ability to move a running instance without ending it. After both ends have succeeded it stands still at both, until
- * `goOnHere` and `endHere` have said where it runs: so whoever dies in between leaves nothing that runs twice.
+ * `resumeLocally` and `endLocally` have said where it runs: so whoever dies in between leaves nothing that runs twice.
  */
 export interface LiveMoving {
   /** @returns Why the instance cannot move while it runs as it is. Undefined: it can. */
@@ -357,13 +357,13 @@ export interface LiveMoving {
   receiveLive(spec: InstanceSpec, accept: LiveConnect, signal: AbortSignal): Promise<void>;
   /**
    * Copies the volume of a running instance to that of `after`, on this member. When this resolves, the instance is paused and both
-   * volumes are equal. `goOnHere` then chooses one and resumes it. @throws Fault; `goOnHere` has to be called then, too
+   * volumes are equal. `resumeLocally` then chooses one and resumes it. @throws Fault; `resumeLocally` has to be called then, too
    */
   copyLive(spec: InstanceSpec, after: InstanceSpec, order: LiveOrder): Promise<void>;
   /** From now on it runs here, whichever end this is, also after a crash of the daemon. Safe to repeat. @returns Undefined: it ended. */
-  goOnHere(spec: InstanceSpec): Promise<InstanceHandle | undefined>;
+  resumeLocally(spec: InstanceSpec): Promise<InstanceHandle | undefined>;
   /** It runs at the other end, and is gone here with everything but its volume. Safe to repeat. */
-  endHere(ref: Pick<InstanceSpec, 'id' | 'key'>): Promise<void>;
+  endLocally(ref: Pick<InstanceSpec, 'id' | 'key'>): Promise<void>;
 }
 
 export const canMoveLive = (driver: InstanceDriver): driver is InstanceDriver & LiveMoving => 'sendLive' in driver;

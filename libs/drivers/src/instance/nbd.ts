@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/bitmap.js';
+import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
 import type { InstanceDriver, InstanceSpec } from './driver.js';
 
 /** An NBD server that only the daemon can reach. */

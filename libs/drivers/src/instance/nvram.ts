@@ -1,4 +1,4 @@
-import { requireGuid } from '@incus/api/uefi-guids.js';
+import { requireGuid } from '@incus/api/instances/uefi-guids.js';
 import type { InstanceDriver, InstanceSpec } from './driver.js';
 
 export interface UefiVariable {

@@ -16,7 +16,7 @@ export interface QemuCommand {
 }
 
 /** What an operator's own program sees of a machine that starts. */
-export interface StartingMachine {
+export interface StartingVm {
   /** Another one counts at stage `config` only. */
   command: QemuCommand;
   /** Runs a command of QEMU's monitor. @throws Fault, also at stage `config`, where there is none yet */
@@ -30,4 +30,4 @@ export interface StartingInstance {
 }
 
 /** @throws Fault, which ends the start */
-export type StageListener = (instance: StartingInstance, stage: StartStage, machine: StartingMachine) => Promise<void>;
+export type StageListener = (instance: StartingInstance, stage: StartStage, machine: StartingVm) => Promise<void>;

@@ -1,6 +1,6 @@
-import type { NetworkAclRule } from '@incus/api/network-acl.js';
-import type { NetworkForwardPort } from '@incus/api/network-forward.js';
-import type { NetworkLease, NetworkState } from '@incus/api/network.js';
+import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
+import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
+import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import type { OvnAcl, OvnLoadBalancer, OvnPeer, OvnTransit, OvnUplink } from './ovn/ovn-network.js';
 
 export interface NetworkSpec {

@@ -1,12 +1,12 @@
 import { expect } from '@jest/globals';
 import { isIP } from 'node:net';
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
-import { expandPorts, isSamePorts, type PortRange, portCount, portRangeText } from '@incus/api/port-range.js';
+import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
+import { expandPorts, isSamePorts, type PortRange, portCount, portRangeText } from '@incus/api/values/port-range.js';
 import { holds, same } from '../../../../test/simulation/holds.js';
 import type { Seeded } from '../../../../test/simulation/seeded.js';
-import { formatIp, nthAddress, parseCidr, parseIp } from './ip-address.js';
+import { formatIp, nthAddress, parseCidr, parseIp } from './addresses/ip-address.js';
 import { networksOf } from './ovn/ovn-address-sets.js';
-import { repeatedPort } from './port-ranges.js';
+import { repeatedPort } from './addresses/port-ranges.js';
 
 const someRanges = (random: Seeded, count: number, below: number): PortRange[] =>
   Array.from({ length: 1 + random.below(count) }, () => random.below(below)).map((first) => ({ first, last: first + random.below(3) }));

@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
-import { allocateAddress, pinAddresses, yielded } from './address-allocation.js';
-import { bridgeSettings } from './bridge-settings.js';
-import { parsePidFile, pidFile } from './dnsmasq.process.js';
-import { hostFileName, hostFiles, hostLine, parseHostLine, servedNames } from './dnsmasq-hosts.js';
+import { allocateAddress, pinAddresses, yielded } from './bridge/address-allocation.js';
+import { bridgeSettings } from './config/bridge-settings.js';
+import { parsePidFile, pidFile } from './bridge/dnsmasq.process.js';
+import { hostFileName, hostFiles, hostLine, parseHostLine, servedNames } from './bridge/dnsmasq-hosts.js';
 import type { NicReservation } from './driver.js';
-import { formatIp, parseIp } from './ip-address.js';
+import { formatIp, parseIp } from './addresses/ip-address.js';
 
 const hwaddr = '10:66:6A:00:00:0A';
 const nic: NicReservation = { instanceKey: 'web1', dnsName: 'web1', device: 'eth0', hwaddr, ipv4: undefined, ipv6: undefined };

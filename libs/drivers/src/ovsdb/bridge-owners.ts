@@ -1,4 +1,4 @@
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
 import { isSameLineage } from '@incus/base/lineage.js';
 import { mapEntries, type OvsdbRow } from './ovsdb-values.js';

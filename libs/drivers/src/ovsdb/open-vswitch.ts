@@ -1,5 +1,5 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { listItems } from '@incus/api/go-text.js';
+import { listItems } from '@incus/api/values/go-text.js';
 import { type BridgeOwner, isOwnBridge, marksOf, requireFreeBridge, requireFreeMapping, type UplinkFacts } from './bridge-owners.js';
 import { OvsdbConflict, type OvsdbConnection, type OvsdbOperation, type OvsdbRemote, whereIs, withOvsdb } from './ovsdb-connection.js';
 import { mapEntries, ovsdbMap, ovsdbSet, ovsdbUuid, type OvsdbRow, referredRows } from './ovsdb-values.js';

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { run } from '../host/process.js';
-import type { VolumeDisk } from './disk-file.js';
+import type { VolumeDisk } from '../disk/disk-file.js';
 import type { Fill, PoolSpec, RemovedNodes, VolumeRef } from './driver.js';
 import { checkLayout } from './layout-check.js';
 

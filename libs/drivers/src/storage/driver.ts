@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
-import type { VolumeDisk } from './disk-file.js';
+import type { VolumeDisk } from '../disk/disk-file.js';
+import type { KeepsNode } from '../image/archive-policy.js';
 
 export interface PoolSpec {
   readonly name: string;
@@ -75,9 +76,6 @@ export interface ReplicationOrder {
   readonly refresh: boolean;
   readonly signal: AbortSignal;
 }
-
-/** Asked for each device node of an archive, by its path in the volume: whether to create it. */
-export type KeepsNode = (path: string) => boolean;
 
 /** Writes the content of something new into the directory it is given, which is empty, and makes its disk. Nobody else sees it before it is complete. */
 export type Fill = (directory: string, disk: VolumeDisk, keepsNode?: KeepsNode) => Promise<void>;

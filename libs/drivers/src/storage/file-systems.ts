@@ -1,8 +1,8 @@
 import { chmodSync, existsSync, rmdirSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseByteSize } from '@incus/api/units.js';
-import { anything, oneOf, optional } from '@incus/api/value-checks.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { anything, oneOf, optional } from '@incus/api/values/value-checks.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../host/block-device.js';
 import { run, runOk } from './programs.js';

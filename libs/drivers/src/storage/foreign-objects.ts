@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { readMounts } from '../host/mount.js';
 import { ifPresent } from '../host/if-present.js';
-import { DEVICES } from './disk-file.js';
+import { DEVICES } from '../disk/disk-file.js';
 import type { PlannedChange, PoolSpec, SnapshotRef, VolumeRef } from './driver.js';
 import type { ForeignObject, Trees } from './trees.js';
 import {

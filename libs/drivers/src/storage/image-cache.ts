@@ -5,11 +5,11 @@ import { invalid } from '@incus/base/fault.js';
 import { run } from '../host/process.js';
 import { unpackImage } from '../image/archive.js';
 import { corruptionOf } from '../image/corrupt-archive.js';
-import type { VolumeDisk } from './disk-file.js';
+import type { VolumeDisk } from '../disk/disk-file.js';
 import type { ImageFiles, ProgressReport, VolumeSpec } from './driver.js';
 import { isImageEntry } from './foreign-objects.js';
 import { reporting } from './programs.js';
-import { SharedLock } from './shared-lock.js';
+import { SharedLock } from '../host/shared-lock.js';
 import type { Trees } from './trees.js';
 
 const SYNC_TIME_MS_MAX = 3600 * 1000;

@@ -1,7 +1,7 @@
 import { existsSync, statfsSync, statSync } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { parseByteSize } from '@incus/api/units.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolSpec } from './driver.js';

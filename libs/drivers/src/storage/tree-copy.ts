@@ -1,9 +1,9 @@
 import { dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { formatByteSize } from '@incus/api/units.js';
+import { formatByteSize } from '@incus/api/values/units.js';
 import { run } from './programs.js';
-import { copyDisk } from './disk-content.js';
-import { diskIn, fileDisk } from './disk-file.js';
+import { copyDisk } from '../disk/disk-content.js';
+import { diskIn, fileDisk } from '../disk/disk-file.js';
 
 /** A large image on a slow disk takes minutes; a copy that hangs must still end some day. */
 const COPY_TIME_MS_MAX = 6 * 3600 * 1000;

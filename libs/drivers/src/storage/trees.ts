@@ -1,4 +1,4 @@
-import type { VolumeDisk } from './disk-file.js';
+import type { VolumeDisk } from '../disk/disk-file.js';
 import type { CopySource, VolumeSpec } from './driver.js';
 
 /** Trees of a pool whose disks are kept apart from them. */

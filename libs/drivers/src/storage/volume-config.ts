@@ -1,9 +1,9 @@
-import { scheduleError } from '@incus/api/cron.js';
-import { expiryError } from '@incus/api/expiry.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
-import { parseByteSize } from '@incus/api/units.js';
-import { octalMode } from '@incus/api/file-mode.js';
-import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/value-checks.js';
+import { scheduleError } from '@incus/api/values/cron.js';
+import { expiryError } from '@incus/api/values/expiry.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { octalMode } from '@incus/api/values/file-mode.js';
+import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/values/value-checks.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { PoolSpec, VolumeContent, VolumeSpec, VolumeType } from './driver.js';
 

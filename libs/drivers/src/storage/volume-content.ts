@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { parseByteSize } from '@incus/api/units.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
-import { diskBytesIn, diskBytesOf, holdsDisk, type VolumeDisk } from './disk-file.js';
+import { diskBytesIn, diskBytesOf, holdsDisk, type VolumeDisk } from '../disk/disk-file.js';
 import type { Fill, VolumeSpec } from './driver.js';
 import { sizeOf } from './volume-config.js';
 import { makeFolder } from './volume-layout.js';

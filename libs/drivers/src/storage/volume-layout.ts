@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { conflict, Fault, faultFrom } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { DEVICES } from './disk-file.js';
+import { DEVICES } from '../disk/disk-file.js';
 import { isSharedPool } from './volume-config.js';
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from './driver.js';
 

@@ -1,4 +1,4 @@
-import type { KeyTexts } from '@incus/api/key-text.js';
+import type { KeyTexts } from '@incus/api/values/key-text.js';
 
 /**
  * What each key of a custom volume does and what holds while neither the volume nor its pool says anything. Undefined: it changes

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import type { Cluster } from '@incus/api/cluster.js';
-import type { InitClusterPreseed } from '@incus/api/init.js';
+import type { Cluster } from '@incus/api/cluster/cluster.js';
+import type { InitClusterPreseed } from '@incus/api/server/init.js';
 import { messageOf } from '@incus/base/fault.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { IncusClient } from '@incus/client/incus-client.js';

@@ -1,4 +1,4 @@
-import type { HostCheck } from '@incus/api/doctor.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { command } from '../../cli/command.js';
 import { CommandFailure } from '../../cli/command-failure.js';
 import { boolFlag, formatFlag, textFlag } from '../../cli/flags.js';

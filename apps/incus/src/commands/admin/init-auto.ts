@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import type { InitNetworksProjectPost, InitPreseed } from '@incus/api/init.js';
-import type { Network } from '@incus/api/network.js';
-import type { Profile } from '@incus/api/profile.js';
-import type { Server } from '@incus/api/server.js';
-import type { StoragePoolsPost } from '@incus/api/storage-pool.js';
+import type { InitNetworksProjectPost, InitPreseed } from '@incus/api/server/init.js';
+import type { Network } from '@incus/api/networks/network.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { Server } from '@incus/api/server/server.js';
+import type { StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { messageOf } from '@incus/base/fault.js';
 import { joinHostPort, withoutBrackets } from '@incus/base/host-port.js';
 import type { IncusClient } from '@incus/client/incus-client.js';

@@ -1,8 +1,8 @@
-import type { Network } from '@incus/api/network.js';
-import type { Profile } from '@incus/api/profile.js';
-import type { Project } from '@incus/api/project.js';
-import type { Server } from '@incus/api/server.js';
-import type { StoragePool } from '@incus/api/storage-pool.js';
+import type { Network } from '@incus/api/networks/network.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { Project } from '@incus/api/projects/project.js';
+import type { Server } from '@incus/api/server/server.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { yamlOf } from '../../output/render.js';

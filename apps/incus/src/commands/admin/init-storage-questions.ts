@@ -1,7 +1,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { spawnSync } from 'node:child_process';
-import type { InitPreseed } from '@incus/api/init.js';
-import type { Server } from '@incus/api/server.js';
+import type { InitPreseed } from '@incus/api/server/init.js';
+import type { Server } from '@incus/api/server/server.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { askBool, askChoice, askText } from '../../input/ask.js';

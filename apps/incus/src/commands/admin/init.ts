@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
-import type { InitClusterPreseed, InitPreseed } from '@incus/api/init.js';
-import type { Server } from '@incus/api/server.js';
+import type { InitClusterPreseed, InitPreseed } from '@incus/api/server/init.js';
+import type { Server } from '@incus/api/server/server.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { certificateOf, pemTextOf } from '@incus/client/pem-file.js';

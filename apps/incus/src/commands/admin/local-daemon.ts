@@ -1,6 +1,6 @@
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Server } from '@incus/api/server.js';
+import type { Server } from '@incus/api/server/server.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
 import { CLIENT_OPTIONS } from '../../config/client-options.js';

@@ -1,13 +1,18 @@
-import type { CertificatesPost } from '@incus/api/certificate.js';
-import type { Cluster, ClusterGroup, ClusterGroupsPost, ClusterPut } from '@incus/api/cluster.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import type { InitNetworksProjectPost, InitPreseed, InitProfileProjectPost, InitStorageVolumesProjectPost } from '@incus/api/init.js';
-import type { Network } from '@incus/api/network.js';
-import type { Profile } from '@incus/api/profile.js';
-import type { Project, ProjectsPost } from '@incus/api/project.js';
-import type { Server } from '@incus/api/server.js';
-import type { StoragePool, StoragePoolsPost } from '@incus/api/storage-pool.js';
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { CertificatesPost } from '@incus/api/access/certificate.js';
+import type { Cluster, ClusterGroup, ClusterGroupsPost, ClusterPut } from '@incus/api/cluster/cluster.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type {
+  InitNetworksProjectPost,
+  InitPreseed,
+  InitProfileProjectPost,
+  InitStorageVolumesProjectPost,
+} from '@incus/api/server/init.js';
+import type { Network } from '@incus/api/networks/network.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { Project, ProjectsPost } from '@incus/api/projects/project.js';
+import type { Server } from '@incus/api/server/server.js';
+import type { StoragePool, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { messageOf } from '@incus/base/fault.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import type { IncusClient } from '@incus/client/incus-client.js';

@@ -1,4 +1,4 @@
-import type { StoragePool, StoragePoolsPost } from '@incus/api/storage-pool.js';
+import type { StoragePool, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { messageOf } from '@incus/base/fault.js';
 import { command } from '../../cli/command.js';
 import { askBool, askText } from '../../input/ask.js';

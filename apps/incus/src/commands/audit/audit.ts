@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { AuditRecord } from '@incus/api/audit.js';
+import type { AuditRecord } from '@incus/api/access/audit.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';

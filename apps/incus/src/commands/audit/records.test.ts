@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/audit.js';
+import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
 import { knownRecord, recordsIn, type Verified, verify } from './records.js';
 
 const entryOf = (path: string, more: Partial<AuditEntry> = {}): AuditEntry => ({

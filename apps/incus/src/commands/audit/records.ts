@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type AuditRecord, auditText } from '@incus/api/audit.js';
+import { type AuditRecord, auditText } from '@incus/api/access/audit.js';
 import { decodeText } from '@incus/base/text-encoding.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 

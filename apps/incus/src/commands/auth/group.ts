@@ -1,4 +1,4 @@
-import type { AuthGroup, AuthGroupPut } from '@incus/api/auth-group.js';
+import type { AuthGroup, AuthGroupPut } from '@incus/api/access/auth-group.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,4 +1,4 @@
-import type { AuthRole } from '@incus/api/auth-group.js';
+import type { AuthRole } from '@incus/api/access/auth-group.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';

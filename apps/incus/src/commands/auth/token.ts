@@ -1,4 +1,4 @@
-import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/auth-token.js';
+import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/access/auth-token.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';

@@ -1,4 +1,4 @@
-import type { AuthSelf } from '@incus/api/auth-group.js';
+import type { AuthSelf } from '@incus/api/access/auth-group.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
 import { printLine } from '../../output/stdio.js';

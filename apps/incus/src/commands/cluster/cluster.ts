@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import type { Cluster, ClusterMember, ClusterMemberState, ClusterNotices } from '@incus/api/cluster.js';
-import type { Server } from '@incus/api/server.js';
+import type { Cluster, ClusterMember, ClusterMemberState, ClusterNotices } from '@incus/api/cluster/cluster.js';
+import type { Server } from '@incus/api/server/server.js';
 import { messageOf } from '@incus/base/fault.js';
 import { checkKeyPair, pemTextOf } from '@incus/client/pem-file.js';
 import { command, group } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { ClusterGroup, ClusterGroupPut } from '@incus/api/cluster.js';
+import type { ClusterGroup, ClusterGroupPut } from '@incus/api/cluster/cluster.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';

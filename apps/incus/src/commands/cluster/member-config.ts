@@ -1,4 +1,4 @@
-import type { ClusterMember } from '@incus/api/cluster.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { Cluster, ClusterMember } from '@incus/api/cluster.js';
+import type { Cluster, ClusterMember } from '@incus/api/cluster/cluster.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,4 +1,4 @@
-import type { ClusterNotices } from '@incus/api/cluster.js';
+import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
 import { printErrorLine } from '../../output/stdio.js';
 
 /** Prints what a removal, join or restore left for the operator to do, also with `--quiet`. */

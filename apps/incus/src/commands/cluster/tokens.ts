@@ -1,6 +1,6 @@
-import type { ClusterMemberJoinToken } from '@incus/api/cluster.js';
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { ClusterMemberJoinToken } from '@incus/api/cluster/cluster.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { encodeJoinToken, joinTokenOf } from '@incus/client/join-token.js';

@@ -1,6 +1,6 @@
-import type { Instance } from '@incus/api/instance.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
-import type { Server } from '@incus/api/server.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import type { Server } from '@incus/api/server/server.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Call, Command } from '../../cli/command.js';

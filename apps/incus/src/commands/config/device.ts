@@ -1,5 +1,5 @@
-import type { Instance } from '@incus/api/instance.js';
-import type { Profile } from '@incus/api/profile.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { Profile } from '@incus/api/projects/profile.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

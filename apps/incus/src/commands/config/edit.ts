@@ -1,5 +1,5 @@
-import type { Instance } from '@incus/api/instance.js';
-import type { Server } from '@incus/api/server.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { Server } from '@incus/api/server/server.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
 import { edit as editYaml } from '../../input/text-editor.js';

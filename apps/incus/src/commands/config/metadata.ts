@@ -1,4 +1,4 @@
-import type { ImageMetadata } from '@incus/api/image-metadata.js';
+import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,5 +1,5 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { TrustToken } from '@incus/client/trust-token.js';

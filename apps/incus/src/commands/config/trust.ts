@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { Certificate, CertificatesPost } from '@incus/api/certificate.js';
+import type { Certificate, CertificatesPost } from '@incus/api/access/certificate.js';
 import { path } from '@incus/client/incus-client.js';
 import { certificateOf, pemTextOf, refuseExpired } from '@incus/client/pem-file.js';
 import { encodeTrustToken, trustTokenOf } from '@incus/client/trust-token.js';

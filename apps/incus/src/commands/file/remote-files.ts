@@ -1,4 +1,4 @@
-import { parseFileMode } from '@incus/api/file-mode.js';
+import { parseFileMode } from '@incus/api/values/file-mode.js';
 import type { SftpClient } from '@incus/client/sftp-client.js';
 import { isMissing, SftpClient as Sftp, SftpError } from '@incus/client/sftp-client.js';
 import type { FileAttributes } from '@incus/client/sftp-packets.js';

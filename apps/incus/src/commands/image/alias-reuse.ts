@@ -1,5 +1,5 @@
-import type { Image } from '@incus/api/image.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
+import type { Image } from '@incus/api/images/image.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';

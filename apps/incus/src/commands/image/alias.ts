@@ -1,4 +1,4 @@
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli, Resource } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

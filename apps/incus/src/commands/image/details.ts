@@ -1,4 +1,4 @@
-import type { Image } from '@incus/api/image.js';
+import type { Image } from '@incus/api/images/image.js';
 import { command } from '../../cli/command.js';
 import { boolFlag } from '../../cli/flags.js';
 import { isZeroTime, localDate } from '../../output/dates.js';

@@ -3,8 +3,8 @@ import { closeSync, createWriteStream, existsSync, mkdtempSync, openSync, readSy
 import { tmpdir } from 'node:os';
 import { basename, join, normalize } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import type { ImagesPostSource } from '@incus/api/image.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { ImagesPostSource } from '@incus/api/images/image.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { uploadImage } from '@incus/client/image-transfer.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { EventStream } from '@incus/client/event-stream.js';

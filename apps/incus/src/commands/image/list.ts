@@ -1,4 +1,4 @@
-import type { Image } from '@incus/api/image.js';
+import type { Image } from '@incus/api/images/image.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';

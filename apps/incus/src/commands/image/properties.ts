@@ -1,4 +1,4 @@
-import type { Image, ImagePut } from '@incus/api/image.js';
+import type { Image, ImagePut } from '@incus/api/images/image.js';
 import type { Cli, Resource } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { edit as editYaml } from '../../input/text-editor.js';

@@ -1,5 +1,5 @@
-import type { Image } from '@incus/api/image.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
+import type { Image } from '@incus/api/images/image.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import type { IncusClient, Versioned } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,7 +1,7 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { DevicesMap } from '@incus/api/config-map.js';
-import type { Instance, InstancePut } from '@incus/api/instance.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import type { Instance, InstancePut } from '@incus/api/instances/instance.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,6 +1,6 @@
-import type { InstancesPost, InstanceTypeName } from '@incus/api/instance.js';
-import type { Network } from '@incus/api/network.js';
-import type { Profile } from '@incus/api/profile.js';
+import type { InstancesPost, InstanceTypeName } from '@incus/api/instances/instance.js';
+import type { Network } from '@incus/api/networks/network.js';
+import type { Profile } from '@incus/api/projects/profile.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';

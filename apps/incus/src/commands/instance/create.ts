@@ -1,7 +1,7 @@
-import type { Instance, InstanceSource, InstancesPost, InstanceTypeName } from '@incus/api/instance.js';
-import type { InstanceState } from '@incus/api/instance-state.js';
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Instance, InstanceSource, InstancesPost, InstanceTypeName } from '@incus/api/instances/instance.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,7 +1,7 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Instance } from '@incus/api/instance.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { messageOf } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Resource } from '../../cli/cli.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { Server } from '@incus/api/server.js';
+import type { Server } from '@incus/api/server/server.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
 import { sameServer } from './image-source.js';

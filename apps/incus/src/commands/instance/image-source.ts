@@ -1,7 +1,7 @@
-import type { Image } from '@incus/api/image.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
-import type { InstanceSource } from '@incus/api/instance.js';
-import type { Operation } from '@incus/api/operation.js';
+import type { Image } from '@incus/api/images/image.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

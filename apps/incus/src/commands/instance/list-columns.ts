@@ -1,10 +1,10 @@
-import type { InstanceFull } from '@incus/api/instance.js';
-import { StatusCode } from '@incus/api/envelope.js';
+import type { InstanceFull } from '@incus/api/instances/instance.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
 import type { Column } from '../../output/columns.js';
 import { localDateOrEmpty } from '../../output/dates.js';
 import { byBytes } from '../../output/go-text.js';
 import { binarySize, parseSize } from '../../output/sizes.js';
-import { isInstanceConfigKey } from './config-keys.js';
+import { isInstanceConfigKey } from '../../input/config-keys.js';
 
 export interface InstanceColumn extends Column<InstanceFull> {
   /** Needs more than the plain instance: its state, or its snapshots. */

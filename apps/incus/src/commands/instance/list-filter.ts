@@ -1,7 +1,7 @@
-import { type IpNetwork, isSameAddress, networkAddress, parseCidr, parseIp } from '@incus/api/address.js';
-import type { Instance } from '@incus/api/instance.js';
-import type { InstanceState } from '@incus/api/instance-state.js';
-import { compileRegex, type LinearRegex } from '@incus/api/linear-regex.js';
+import { type IpNetwork, isSameAddress, networkAddress, parseCidr, parseIp } from '@incus/api/values/address.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { compileRegex, type LinearRegex } from '@incus/api/filter/linear-regex.js';
 
 /** Fields the server filters by itself. */
 const SERVER_FIELDS: ReadonlySet<string> = new Set(

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { InstanceFull } from '@incus/api/instance.js';
+import type { InstanceFull } from '@incus/api/instances/instance.js';
 import { instanceColumns } from './list-columns.js';
 import { matches, serverFilter, splitFilters } from './list-filter.js';
 

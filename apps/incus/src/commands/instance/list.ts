@@ -1,5 +1,5 @@
-import type { Instance, InstanceFull } from '@incus/api/instance.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
+import type { Instance, InstanceFull } from '@incus/api/instances/instance.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { ClientConfig } from '../../config/client-config.js';
 import { command } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { Instance } from '@incus/api/instance.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { messageOf } from '@incus/base/fault.js';
 import { ApiError } from '@incus/client/api-error.js';
 import type { IncusClient } from '@incus/client/incus-client.js';

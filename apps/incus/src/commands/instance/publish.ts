@@ -1,6 +1,6 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
-import type { Instance } from '@incus/api/instance.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';

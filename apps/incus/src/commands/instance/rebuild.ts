@@ -1,6 +1,6 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Instance, InstanceSource } from '@incus/api/instance.js';
-import type { Operation } from '@incus/api/operation.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Instance, InstanceSource } from '@incus/api/instances/instance.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

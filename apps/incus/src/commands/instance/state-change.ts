@@ -1,6 +1,6 @@
-import { StatusCode } from '@incus/api/envelope.js';
-import type { Instance } from '@incus/api/instance.js';
-import type { InstanceStatePut } from '@incus/api/instance-state.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import { messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { VENDOR_GUIDS } from '@incus/api/uefi-guids.js';
+import { VENDOR_GUIDS } from '@incus/api/instances/uefi-guids.js';
 import { parseBytes, parseVariable } from './nvram-input.js';
 
 const guid = VENDOR_GUIDS.MTC_VENDOR_GUID;

@@ -1,5 +1,5 @@
-import { isBase64, isHex } from '@incus/api/nvram.js';
-import { isGuid, resolveGuid, VENDOR_GUIDS } from '@incus/api/uefi-guids.js';
+import { isBase64, isHex } from '@incus/api/instances/nvram.js';
+import { isGuid, resolveGuid, VENDOR_GUIDS } from '@incus/api/instances/uefi-guids.js';
 import { splitOnce } from '../../input/key-values.js';
 
 export interface VariableName {

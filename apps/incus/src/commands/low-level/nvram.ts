@@ -4,8 +4,8 @@ import {
   type InstanceNVRAMPatch,
   type InstanceNVRAMVariable,
   type InstanceNVRAMVariablePut,
-} from '@incus/api/nvram.js';
-import { guidName, resolveGuid } from '@incus/api/uefi-guids.js';
+} from '@incus/api/instances/nvram.js';
+import { guidName, resolveGuid } from '@incus/api/instances/uefi-guids.js';
 import { type IncusClient, path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

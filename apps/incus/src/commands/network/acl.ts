@@ -1,4 +1,4 @@
-import type { NetworkAcl, NetworkAclRule } from '@incus/api/network-acl.js';
+import type { NetworkAcl, NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { NetworkAddressSet } from '@incus/api/network-address-set.js';
+import type { NetworkAddressSet } from '@incus/api/networks/network-address-set.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

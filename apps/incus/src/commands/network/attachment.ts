@@ -1,4 +1,4 @@
-import type { Network } from '@incus/api/network.js';
+import type { Network } from '@incus/api/networks/network.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Command } from '../../cli/command.js';

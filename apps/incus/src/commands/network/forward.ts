@@ -1,4 +1,4 @@
-import type { NetworkForward, NetworkForwardPort } from '@incus/api/network-forward.js';
+import type { NetworkForward, NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { NetworkState } from '@incus/api/network.js';
+import type { NetworkState } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';

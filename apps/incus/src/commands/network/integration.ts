@@ -1,4 +1,4 @@
-import type { NetworkIntegration, NetworkIntegrationPut } from '@incus/api/network-integration.js';
+import type { NetworkIntegration, NetworkIntegrationPut } from '@incus/api/networks/network-integration.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, listFlag } from '../../cli/flags.js';

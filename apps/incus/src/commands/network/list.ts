@@ -1,4 +1,4 @@
-import type { Network, NetworkAllocations, NetworkLease } from '@incus/api/network.js';
+import type { Network, NetworkAllocations, NetworkLease } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';

@@ -3,7 +3,7 @@ import type {
   NetworkLoadBalancerBackend,
   NetworkLoadBalancerPort,
   NetworkLoadBalancerState,
-} from '@incus/api/network-load-balancer.js';
+} from '@incus/api/networks/network-load-balancer.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { NetworkPeer, NetworkPeerPut } from '@incus/api/network-peer.js';
+import type { NetworkPeer, NetworkPeerPut } from '@incus/api/networks/network-peer.js';
 import { messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';

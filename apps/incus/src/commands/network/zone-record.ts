@@ -1,4 +1,4 @@
-import type { NetworkZoneRecord } from '@incus/api/network-zone.js';
+import type { NetworkZoneRecord } from '@incus/api/networks/network-zone.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

@@ -1,4 +1,4 @@
-import type { NetworkZone } from '@incus/api/network-zone.js';
+import type { NetworkZone } from '@incus/api/networks/network-zone.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';

@@ -1,4 +1,4 @@
-import type { Instance, InstancePut } from '@incus/api/instance.js';
+import type { Instance, InstancePut } from '@incus/api/instances/instance.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';

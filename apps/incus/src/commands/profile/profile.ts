@@ -1,4 +1,4 @@
-import type { Profile, ProfilePut } from '@incus/api/profile.js';
+import type { Profile, ProfilePut } from '@incus/api/projects/profile.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Command } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { StorageBucketKey, StorageBucketKeyPut } from '@incus/api/storage-bucket.js';
+import type { StorageBucketKey, StorageBucketKeyPut } from '@incus/api/storage/storage-bucket.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';

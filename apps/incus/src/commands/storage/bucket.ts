@@ -1,4 +1,4 @@
-import type { StorageBucket, StorageBucketKey, StorageBucketPut } from '@incus/api/storage-bucket.js';
+import type { StorageBucket, StorageBucketKey, StorageBucketPut } from '@incus/api/storage/storage-bucket.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';

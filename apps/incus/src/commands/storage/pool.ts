@@ -1,5 +1,5 @@
-import type { ResourcesStoragePool } from '@incus/api/resources.js';
-import type { StoragePool } from '@incus/api/storage-pool.js';
+import type { ResourcesStoragePool } from '@incus/api/host/resources.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';

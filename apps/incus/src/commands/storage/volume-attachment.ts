@@ -1,4 +1,4 @@
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Command } from '../../cli/command.js';
 import { command } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';

@@ -1,4 +1,4 @@
-import type { StorageVolumeBackup, StorageVolumeSnapshot, StorageVolumeState } from '@incus/api/storage-volume.js';
+import type { StorageVolumeBackup, StorageVolumeSnapshot, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';

@@ -1,4 +1,4 @@
-import type { StorageVolume, StorageVolumeState } from '@incus/api/storage-volume.js';
+import type { StorageVolume, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';

@@ -1,4 +1,4 @@
-import type { StorageVolumeBitmap } from '@incus/api/bitmap.js';
+import type { StorageVolumeBitmap } from '@incus/api/instances/bitmap.js';
 import { type IncusClient, path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';

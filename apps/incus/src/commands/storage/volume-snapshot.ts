@@ -1,6 +1,6 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
-import type { StorageVolume, StorageVolumeSnapshot, StorageVolumeSnapshotPut } from '@incus/api/storage-volume.js';
+import type { StorageVolume, StorageVolumeSnapshot, StorageVolumeSnapshotPut } from '@incus/api/storage/storage-volume.js';
 import { command, group } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';

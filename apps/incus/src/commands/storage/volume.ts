@@ -1,4 +1,4 @@
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';

@@ -1,7 +1,7 @@
 import { closeSync, createReadStream, openSync, rmSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { RunningOperation } from '@incus/client/running-operation.js';

@@ -1,4 +1,4 @@
-import type { Operation } from '@incus/api/operation.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { RunningOperation } from '@incus/client/running-operation.js';
 import { relayMigration } from '@incus/client/socket-relay.js';

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import type { AuthRole } from '@incus/api/auth-group.js';
-import { quote } from '@incus/api/go-text.js';
+import type { AuthRole } from '@incus/api/access/auth-group.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { Authorizer } from '../engines.js';
 import { type Entitlement, type ObjectRef, type ObjectType, projectObject, type Role, roleFor, SERVER } from '../entitlements.js';
 import { type GrantedRole, GrantedRoles } from '../granted-roles.js';

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { ServiceAnswer, ServiceClient } from '@incus/client/web/service-client.js';
 import { type AuthorizationModel, INCUS_MODEL, isComplete } from './openfga-model.js';
 import type { OpenFgaSettings } from './openfga-settings.js';

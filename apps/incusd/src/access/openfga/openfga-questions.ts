@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { DEFAULT_PROJECT } from '../caller.js';
 import { type Entitlement, type ObjectType, projectObject } from '../entitlements.js';
 import type { GrantedRoles } from '../granted-roles.js';

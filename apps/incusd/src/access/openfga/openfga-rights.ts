@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { serviceClient } from '../../config/outgoing-calls.js';

@@ -7,7 +7,7 @@ import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon
 import { MockIssuer } from '../../../../../test/fixtures/mock-issuer.js';
 import { oidcConfig } from '../../../../../test/fixtures/provider-shapes.js';
 import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
-import { ownVersion } from '../../cluster/own-version.js';
+import { ownVersion } from '../../cluster/members/own-version.js';
 import { MemberRouter } from '../../member/member-router.js';
 import type { Caller } from '../caller.js';
 import { FORWARDED } from '../forwarded.js';

@@ -1,5 +1,5 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Value } from '@incus/scheduler/starlark/values.js';
 import type { Log } from '../../log.js';

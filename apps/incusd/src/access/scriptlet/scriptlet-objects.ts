@@ -1,4 +1,4 @@
-import { splitSnapshotName } from '@incus/api/names.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findImagesAnywhere } from '@incus/db/repositories/images.repository.js';
 import { listObjectsOfType } from '@incus/db/repositories/named-objects.repository.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';

@@ -1,4 +1,4 @@
-import type { Event, EventLifecycle, EventLogging } from '@incus/api/event.js';
+import type { Event, EventLifecycle, EventLogging } from '@incus/api/server/event.js';
 
 /** Which events a target is sent. An empty list of projects or actions leaves nothing out. */
 export interface EventFilter {

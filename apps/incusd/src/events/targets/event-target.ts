@@ -1,4 +1,4 @@
-import type { Event } from '@incus/api/event.js';
+import type { Event } from '@incus/api/server/event.js';
 
 /** Where events are sent, outside of this server. */
 export interface EventTarget {

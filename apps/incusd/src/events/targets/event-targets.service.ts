@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
-import type { AuditEntry } from '@incus/api/audit.js';
-import type { Event, EventLogging } from '@incus/api/event.js';
-import { listItems } from '@incus/api/go-text.js';
-import { type LoggingSettings, loggingTargets } from '@incus/api/logging-config.js';
+import type { AuditEntry } from '@incus/api/access/audit.js';
+import type { Event, EventLogging } from '@incus/api/server/event.js';
+import { listItems } from '@incus/api/values/go-text.js';
+import { type LoggingSettings, loggingTargets } from '@incus/api/server/logging-config.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { serviceClient } from '../../config/outgoing-calls.js';

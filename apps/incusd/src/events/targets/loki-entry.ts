@@ -1,5 +1,5 @@
-import type { AuditEntry } from '@incus/api/audit.js';
-import type { Event, EventLifecycle, EventLogging } from '@incus/api/event.js';
+import type { AuditEntry } from '@incus/api/access/audit.js';
+import type { Event, EventLifecycle, EventLogging } from '@incus/api/server/event.js';
 
 /** One line for Loki, with the labels by which it is found there. */
 export interface LokiEntry {

@@ -1,4 +1,4 @@
-import type { Event } from '@incus/api/event.js';
+import type { Event } from '@incus/api/server/event.js';
 import type { Log } from '../../log.js';
 import type { EventTarget } from './event-target.js';
 import { EventQueue } from './event-queue.js';

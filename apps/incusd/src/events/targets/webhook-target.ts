@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { Event } from '@incus/api/event.js';
+import type { Event } from '@incus/api/server/event.js';
 import type { Log } from '../../log.js';
 import { signatureHeaders } from '../../webhook-signature.js';
 import type { EventTarget } from './event-target.js';

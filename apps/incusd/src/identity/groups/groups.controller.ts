@@ -1,7 +1,12 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { AuthGroupPost, AuthGroupPut, AuthGroupsPost } from '@incus/api/auth-group.js';
-import { AuthGroupPostSchema, AuthGroupPutPatchSchema, AuthGroupPutSchema, AuthGroupsPostSchema } from '@incus/api/auth-group.schema.js';
+import type { AuthGroupPost, AuthGroupPut, AuthGroupsPost } from '@incus/api/access/auth-group.js';
+import {
+  AuthGroupPostSchema,
+  AuthGroupPutPatchSchema,
+  AuthGroupPutSchema,
+  AuthGroupsPostSchema,
+} from '@incus/api/access/auth-group.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { filtered, listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

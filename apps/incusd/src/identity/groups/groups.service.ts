@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { AuthGroup, AuthGroupPut, AuthGroupsPost, AuthIdentity, AuthRole, AuthSelf } from '@incus/api/auth-group.js';
-import { quote } from '@incus/api/go-text.js';
-import { LIST_LIMITS, requireAtMost } from '@incus/api/list-limits.js';
+import type { AuthGroup, AuthGroupPut, AuthGroupsPost, AuthIdentity, AuthRole, AuthSelf } from '@incus/api/access/auth-group.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { LIST_LIMITS, requireAtMost } from '@incus/api/values/list-limits.js';
 import {
   type AuthGroupContent,
   type AuthGroupRecord,

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { AuthGroup, AuthRole } from '@incus/api/auth-group.js';
+import type { AuthGroup, AuthRole } from '@incus/api/access/auth-group.js';
 import { WebSocket } from 'ws';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { type OidcServer, startOidcProvider } from '../../../../../test/fixtures/oidc-provider.js';

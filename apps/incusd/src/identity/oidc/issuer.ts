@@ -1,7 +1,7 @@
 import type { JSONWebKeySet, JWTPayload } from 'jose';
 import type { Configuration } from 'openid-client';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { ServiceClient } from '@incus/client/web/service-client.js';
 import { issuerReason } from '@incus/client/web/issuer-reason.js';
 import { IssuerKeys } from './issuer-keys.js';

@@ -1,7 +1,7 @@
 import { BlockList, isIP } from 'node:net';
 import type { JWTPayload } from 'jose';
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { OidcSettings } from '../../access/oidc-settings.js';
 
 /**

@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { AuthSelf } from '@incus/api/auth-group.js';
+import type { AuthSelf } from '@incus/api/access/auth-group.js';
 import { CompanyCertificate } from '../../../../../test/fixtures/company-certificate.js';
 import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { type IssuerShape, MockIssuer, SUBJECT } from '../../../../../test/fixtures/mock-issuer.js';

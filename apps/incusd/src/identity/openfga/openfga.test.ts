@@ -6,7 +6,7 @@ import { type OidcServer, startOidcProvider } from '../../../../../test/fixtures
 import { OpenFgaServer, type Tuple } from '../../../../../test/fixtures/openfga-server.js';
 import { RobotBrowser } from '../../../../../test/fixtures/robot-browser.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { ownVersion } from '../../cluster/own-version.js';
+import { ownVersion } from '../../cluster/members/own-version.js';
 import { FORWARDED } from '../../access/forwarded.js';
 import { OpenFgaAuthorizer } from '../../access/openfga/openfga-authorizer.js';
 import { OpenFgaClient } from '../../access/openfga/openfga-client.js';

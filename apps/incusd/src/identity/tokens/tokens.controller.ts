@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import type { AuthTokensPost } from '@incus/api/auth-token.js';
-import { AuthTokensPostSchema } from '@incus/api/auth-token.schema.js';
+import type { AuthTokensPost } from '@incus/api/access/auth-token.js';
+import { AuthTokensPostSchema } from '@incus/api/access/auth-token.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { created, type Reply, sync } from '../../http/reply.js';

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/auth-token.js';
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import { expiryAfter } from '@incus/api/expiry.js';
+import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/access/auth-token.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import { expiryAfter } from '@incus/api/values/expiry.js';
 import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/auth-groups.repository.js';
 import {
   type AuthTokenRecord,

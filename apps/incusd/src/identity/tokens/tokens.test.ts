@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { AuthToken, AuthTokenSecret } from '@incus/api/auth-token.js';
+import type { AuthToken, AuthTokenSecret } from '@incus/api/access/auth-token.js';
 import { WebSocket } from 'ws';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';

@@ -1,4 +1,4 @@
-import { formatByteSize } from '@incus/api/units.js';
+import { formatByteSize } from '@incus/api/values/units.js';
 import type { Operation } from '../../operations/operation.js';
 import type { OnProgress } from './remote-server.js';
 

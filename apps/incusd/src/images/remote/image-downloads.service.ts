@@ -1,12 +1,12 @@
 import { unescape } from 'node:querystring';
 import { Inject, Injectable } from '@nestjs/common';
-import { unverifiedDownloadsAllowed } from '@incus/api/project-restrictions.js';
+import { unverifiedDownloadsAllowed } from '@incus/api/projects/project-restrictions.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/architecture.js';
-import type { RemoteImageInfo } from '@incus/api/image.schema.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
-import { isUnsetTimestamp } from '@incus/api/time.js';
+import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
+import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
+import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import {
   cachedImageFingerprint,
   findImage,

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { architectureOfNode, supportedArchitectures } from '@incus/api/architecture.js';
+import { architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
 import { VERSION } from '../../config/version.js';
 import { remoteFault, type RemotePlace } from './remote-server.js';
 import { RemoteServers } from './remote-servers.js';

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
-import type { ImageExportPost } from '@incus/api/image.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import type { ImageExportPost } from '@incus/api/images/image.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { uploadImage } from '@incus/client/image-transfer.js';
 import { IncusClient, path } from '@incus/client/incus-client.js';
 import { WebTransport } from '@incus/client/web/web-transport.js';

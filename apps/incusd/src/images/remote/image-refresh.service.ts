@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf, notFound } from '@incus/base/fault.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import {
   deleteImage,
   findImage,

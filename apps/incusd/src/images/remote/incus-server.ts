@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { decode } from '@incus/api/decode.js';
-import type { ImageAliasesEntry } from '@incus/api/image-alias.js';
-import { type RemoteImageInfo, RemoteImageSchema } from '@incus/api/image.schema.js';
+import { decode } from '@incus/api/values/decode.js';
+import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
+import { type RemoteImageInfo, RemoteImageSchema } from '@incus/api/images/image.schema.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { IncusClient, path } from '@incus/client/incus-client.js';
 import { bodyOf } from '@incus/client/web/download.js';

@@ -1,6 +1,6 @@
 import { ApiError } from '@incus/client/api-error.js';
 import { StatusFault } from '@incus/client/web/download.js';
-import type { RemoteImageInfo } from '@incus/api/image.schema.js';
+import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';
 

@@ -1,4 +1,4 @@
-import { type RemoteImageInfo } from '@incus/api/image.schema.js';
+import { type RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import type { StreamCatalog } from '@incus/client/simplestreams/catalog.js';
 import type { StreamFile } from '@incus/client/simplestreams/products.js';
 import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';

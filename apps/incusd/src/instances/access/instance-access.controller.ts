@@ -6,7 +6,7 @@ import { TrustStore } from '../../access/trust.js';
 import { type Reply, sync } from '../../http/reply.js';
 import { CallerOf, PathName } from '../../http/request.js';
 import { StoreOf } from '../../store.port.js';
-import { InstancesService } from '../instances.service.js';
+import { InstancesService } from '../listing/instances.service.js';
 
 @Controller('1.0/instances/:name/access')
 export class InstanceAccessController {

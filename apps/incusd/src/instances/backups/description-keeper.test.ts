@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../instance-runtime.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 import { DescriptionKeeper } from './description-keeper.js';
 
 let slice: DaemonSlice;

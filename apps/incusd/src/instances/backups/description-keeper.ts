@@ -14,16 +14,16 @@ import {
 import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isMissing } from '@incus/drivers/host/if-present.js';
-import { backupConfigYaml } from '@incus/drivers/image/backup-index.js';
+import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
-import { describeForBackup } from './backup-description.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { describeForBackup } from '../listing/backup-description.js';
 
 /** Changes come in bursts, such as all of a start: they are written down together, this long after the last, in milliseconds. */
 const SETTLE_MS = 20;

@@ -3,7 +3,7 @@ import { notFound } from '@incus/base/fault.js';
 import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { backupConfigYaml } from '@incus/drivers/image/backup-index.js';
+import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { type BackupLayout, CONTAINER_LAYOUT, MACHINE_LAYOUT } from '@incus/drivers/image/backup-layout.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
@@ -13,12 +13,12 @@ import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js
 import { packVolume } from '../../volumes/backups/volume-archive.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
-import { instanceKey } from '../instance-spec.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
-import { describeForBackup } from './backup-description.js';
+import { instanceKey } from '../core/instance-spec.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { describeForBackup } from '../listing/backup-description.js';
 import { BackupSettlement } from './backup-settlement.js';
-import { BACKUP_EVENTS } from './backup-render.js';
+import { BACKUP_EVENTS } from '../listing/backup-render.js';
 
 /** How the archives of each type are laid out. */
 export const LAYOUTS: Readonly<Record<InstanceType, BackupLayout>> = { container: CONTAINER_LAYOUT, 'virtual-machine': MACHINE_LAYOUT };

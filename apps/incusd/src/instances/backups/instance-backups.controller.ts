@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import type { InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instance-backup.js';
-import { InstanceBackupPostSchema, InstanceBackupsPostSchema } from '@incus/api/instance-backup.schema.js';
+import type { InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instances/instance-backup.js';
+import { InstanceBackupPostSchema, InstanceBackupsPostSchema } from '@incus/api/instances/instance-backup.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { accepted, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import type { InstanceBackup, InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instance-backup.js';
-import { backupNameError, requireName } from '@incus/api/names.js';
+import type { InstanceBackup, InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instances/instance-backup.js';
+import { backupNameError, requireName } from '@incus/api/values/names.js';
 import { type BackupRecord, instanceBackups } from '@incus/db/repositories/backups.repository.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -11,8 +11,8 @@ import { defaultCompression } from '../../volumes/backups/backup-rules.js';
 import { Backups } from '../../volumes/backups/backups.js';
 import { requireAllowed } from '../../volumes/restrictions.js';
 import { StoreOf } from '../../store.port.js';
-import { InstancesService } from '../instances.service.js';
-import { renderBackup } from './backup-render.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { renderBackup } from '../listing/backup-render.js';
 import { InstanceBackupKind } from './instance-backup-kind.js';
 
 /** Backups of instances, as requests name them. */

@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Instance, InstanceFull } from '@incus/api/instance.js';
-import type { InstanceBackup } from '@incus/api/instance-backup.js';
+import type { Instance, InstanceFull } from '@incus/api/instances/instance.js';
+import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
 import { Fault } from '@incus/base/fault.js';
 import { replaceConfig } from '@incus/db/repositories/config-rows.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';

@@ -1,18 +1,18 @@
 import { invalid, notImplemented } from '@incus/base/fault.js';
-import { architectureId, architectureOfNode } from '@incus/api/architecture.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import { keysOfType } from '@incus/api/instance-config.js';
-import { snapshotNameError } from '@incus/api/names.js';
+import { architectureId, architectureOfNode } from '@incus/api/values/architecture.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { keysOfType } from '@incus/api/instances/instance-config.js';
+import { snapshotNameError } from '@incus/api/values/names.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, type NewInstance } from '@incus/db/repositories/instances.repository.js';
-import type { BackedUpSnapshot } from '@incus/drivers/image/backup-index.js';
+import type { BackedUpSnapshot } from '@incus/drivers/documents/backup-index.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup-unpack.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { staysStateful } from '../arriving-memory.js';
-import { devicesOfType, missingVolatile, rootDisk } from '../instance-spec.js';
-import { adoptedConfig } from '../own-identity.js';
+import { staysStateful } from '../core/arriving-state.js';
+import { devicesOfType, missingVolatile, rootDisk } from '../core/instance-spec.js';
+import { adoptedConfig } from '../core/own-identity.js';
 
 interface ProfileContent {
   readonly config: ConfigMap;

@@ -1,12 +1,12 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { InstanceConsolePost } from '@incus/api/instance-console.js';
-import { InstanceConsolePostSchema } from '@incus/api/instance-console.schema.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceConsolePost } from '@incus/api/instances/instance-console.js';
+import { InstanceConsolePostSchema } from '@incus/api/instances/instance-console.schema.js';
 import type { Caller } from '../../access/caller.js';
 import { accepted, raw, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, PathName, QueryOf } from '../../http/request.js';
-import { InstancesService } from '../instances.service.js';
+import { InstancesService } from '../listing/instances.service.js';
 import { ConsoleService } from './console.service.js';
 import { ScreenService } from './screen.service.js';
 

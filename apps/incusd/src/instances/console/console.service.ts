@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { InstanceConsoleControl, InstanceConsolePost } from '@incus/api/instance-console.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceConsoleControl, InstanceConsolePost } from '@incus/api/instances/instance-console.js';
 import type { ConsoleSession } from '@incus/drivers/instance/driver.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { WebSocket } from 'ws';
@@ -12,10 +12,10 @@ import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { SecretSockets } from '../../operations/secret-sockets.js';
-import { eventOf } from '../instance-events.js';
-import { InstanceRuntime } from '../instance-runtime.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceLogs } from '../logs/instance-logs.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { consoleOperation } from './console-operation.js';
 import { ScreenService } from './screen.service.js';
 

@@ -10,9 +10,9 @@ import { keepAlive } from '../../events/events.upgrade.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { SecretSockets } from '../../operations/secret-sockets.js';
-import { eventOf } from '../instance-events.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { consoleOperation } from './console-operation.js';
 
 /** The screen of a virtual machine. A SPICE client makes a connection for each channel, all with one secret. */

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { duplexPair } from '@incus/drivers/instance/fake/duplex-pair.js';
+import { duplexPair } from '@incus/drivers/sftp/duplex-pair.js';
 import { WebSocket } from 'ws';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { InstanceRuntime } from '../instance-runtime.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 
 let slice: DaemonSlice;
 

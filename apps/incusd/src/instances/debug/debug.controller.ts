@@ -1,16 +1,16 @@
 import { Controller, Get, Inject, Post } from '@nestjs/common';
-import { quote } from '@incus/api/go-text.js';
-import type { InstanceDebugRepairPost } from '@incus/api/nvram.js';
-import { InstanceDebugRepairPostSchema } from '@incus/api/nvram.schema.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceDebugRepairPost } from '@incus/api/instances/nvram.js';
+import { InstanceDebugRepairPostSchema } from '@incus/api/instances/nvram.schema.js';
 import { invalid } from '@incus/base/fault.js';
 import { canDumpMemory } from '@incus/drivers/instance/driver.js';
 import type { Caller } from '../../access/caller.js';
 import { raw, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, PathName, QueryOf } from '../../http/request.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
 import { NvramService } from '../nvram/nvram.service.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 
 @Controller('1.0/instances/:name/debug')
 export class DebugController {

@@ -1,10 +1,10 @@
 import { Controller, Inject, Post } from '@nestjs/common';
-import type { InstanceExecPost } from '@incus/api/instance-exec.js';
-import { InstanceExecPostSchema } from '@incus/api/instance-exec.schema.js';
+import type { InstanceExecPost } from '@incus/api/instances/instance-exec.js';
+import { InstanceExecPostSchema } from '@incus/api/instances/instance-exec.schema.js';
 import type { Caller } from '../../access/caller.js';
 import { accepted, type Reply } from '../../http/reply.js';
 import { CallerOf, Json, PathName } from '../../http/request.js';
-import { InstancesService } from '../instances.service.js';
+import { InstancesService } from '../listing/instances.service.js';
 import { ExecService } from './exec.service.js';
 
 @Controller('1.0/instances/:name/exec')

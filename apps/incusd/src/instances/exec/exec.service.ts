@@ -2,8 +2,8 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { instanceEnvironment } from '@incus/api/instance-config.js';
-import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instance-exec.js';
+import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
+import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import type { ExecRequest, ExecSession } from '@incus/drivers/instance/driver.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { WebSocket } from 'ws';
@@ -14,10 +14,10 @@ import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream
 import { type Operation, RefusedWork } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { SecretSockets } from '../../operations/secret-sockets.js';
-import { eventOf } from '../instance-events.js';
+import { eventOf } from '../core/instance-events.js';
 import { InstanceLogs } from '../logs/instance-logs.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 
 interface Recording {
   readonly stdout: string;

@@ -3,10 +3,10 @@ import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { FileTree, FileTrees } from '../../files/file-tree.js';
 import { KeptConnections } from '../../files/kept-connections.js';
-import { eventOf } from '../instance-events.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Files inside instances, running or not. Only the driver's confined server ever opens a path of a guest's. */
 @Injectable()

@@ -2,12 +2,12 @@ import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { Settings } from '../../config/settings.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { driverRef, instanceKey } from '../instance-spec.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { driverRef, instanceKey } from '../core/instance-spec.js';
 
 /** Which of the driver's files are shown. */
 const LOG_NAME = /^(?:lxc\.log|qemu\.log|qemu\.early\.log|qemu\.qmp\.log|(?:migration|snapshot)_.*)$/;

@@ -5,7 +5,7 @@ import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hu
 import { type Reply, sync } from '../../http/reply.js';
 import { CallerOf, PathName } from '../../http/request.js';
 import { fileReply } from '../../http/file-reply.js';
-import { InstancesService } from '../instances.service.js';
+import { InstancesService } from '../listing/instances.service.js';
 import { InstanceLogs } from './instance-logs.js';
 
 @Controller('1.0/instances/:name/logs')

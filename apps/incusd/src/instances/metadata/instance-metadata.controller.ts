@@ -1,8 +1,8 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import type { ImageMetadata } from '@incus/api/image-metadata.js';
-import { ImageMetadataPatchSchema, ImageMetadataSchema } from '@incus/api/image-metadata.schema.js';
+import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
+import { ImageMetadataPatchSchema, ImageMetadataSchema } from '@incus/api/images/image-metadata.schema.js';
 import type { Caller } from '../../access/caller.js';
 import { readAll } from '../../http/body.js';
 import { checkIfMatch, raw, type Reply, sync } from '../../http/reply.js';

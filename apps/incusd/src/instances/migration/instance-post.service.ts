@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import type { InstancePost } from '@incus/api/instance.js';
-import { instanceNameError, requireName } from '@incus/api/names.js';
+import type { InstancePost } from '@incus/api/instances/instance.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
@@ -11,13 +11,13 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { InstanceChangeService } from '../instance-change.service.js';
-import { InstancePlacement } from '../instance-placement.service.js';
-import { InstanceRuntime } from '../instance-runtime.js';
+import { InstanceChangeService } from '../update/instance-change.service.js';
+import { InstancePlacement } from '../placement/instance-placement.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceMoves } from './instance-moves.service.js';
 import { LiveMoves } from './live-moves.service.js';
 import { MigrationSourceService } from './migration-source.service.js';
-import type { Changes } from './relocation-plan.js';
+import type { Changes } from '../placement/relocation-plan.js';
 import { progressOn } from '../../volumes/migration/transfer-progress.js';
 
 /** `POST /1.0/instances/{name}`: other names, pools, projects and members, and the source of a migration to another server. */

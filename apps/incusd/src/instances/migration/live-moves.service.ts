@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
@@ -20,11 +20,11 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { attachedDisks, driverRef, rootDisk } from '../instance-spec.js';
-import { runningSpec } from '../running-spec.js';
-import { SpecBuilder } from '../spec-builder.js';
-import { configChanges, hostNaming, withHostNames, withSocketId } from '../volatile-keys.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { attachedDisks, driverRef, rootDisk } from '../core/instance-spec.js';
+import { runningSpec } from '../spec/running-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { configChanges, hostNaming, withHostNames, withSocketId } from '../spec/volatile-keys.js';
 import { liveStream } from './live-connections.js';
 import { liveMigration } from './live-migration.js';
 
@@ -148,7 +148,7 @@ export class LiveMoves {
     refuseObstacle(driver, spec);
     await driver.receiveLive(spec, accept, signal);
     return async () => {
-      const handle = await driver.goOnHere(spec);
+      const handle = await driver.resumeLocally(spec);
       if (handle === undefined) throw new Fault('internal', 'The instance ended as it arrived');
       return handle;
     };
@@ -156,7 +156,7 @@ export class LiveMoves {
 
   /** Ends the QEMU of a VM that belongs to the other end. Safe to repeat. */
   async end(instance: InstanceRecord): Promise<void> {
-    await this.driverOf(instance).endHere(driverRef(instance));
+    await this.driverOf(instance).endLocally(driverRef(instance));
     if (this.runtime.isRunning(instance.id)) this.runtime.stopped(instance.id);
   }
 

@@ -1,12 +1,12 @@
 import { z } from 'zod';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { CRIU_VM, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { MigrationLink } from '../../volumes/migration/migration-link.js';
-import { parseByteSize } from '@incus/api/units.js';
-import { rootDisk } from '../instance-spec.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { rootDisk } from '../core/instance-spec.js';
 
 /** What two servers agree on before a running VM is migrated. Nothing has been transferred or paused when one of them refuses. */
 

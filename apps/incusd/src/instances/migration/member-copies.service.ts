@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
-import type { InstancePost, InstancesPost } from '@incus/api/instance.js';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import type { InstancePost, InstancesPost } from '@incus/api/instances/instance.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { getInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -13,7 +13,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { StoreOf } from '../../store.port.js';
-import { copiedConfig } from '../instance-copy.service.js';
+import { copiedConfig } from './instance-copy.service.js';
 import { MigrationSinkService } from './migration-sink.service.js';
 
 /** The source answers as soon as it has looked the instance up. */

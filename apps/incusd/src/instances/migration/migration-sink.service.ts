@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
-import type { InstancesPost } from '@incus/api/instance.js';
-import { instanceNameError, requireName } from '@incus/api/names.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, findInstance, getInstance, insertInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
@@ -20,19 +20,19 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { ConfigChecks, type Known } from '../config-checks.js';
-import { InstancePlaces } from '../instance-places.js';
-import { IdMaps } from '../id-maps.js';
-import { requireForeignMemory } from '../arriving-memory.js';
-import { eventOf } from '../instance-events.js';
-import { InstancePowerService } from '../instance-power.service.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { reserveAll } from '../nic-reservations.js';
-import { adoptedConfig } from '../own-identity.js';
-import { PendingNames } from '../pending-names.js';
-import { requestedProfiles } from '../requested-profiles.js';
-import { snapshotEvent } from '../snapshots/snapshot-render.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { ConfigChecks, type Known } from '../admission/config-checks.js';
+import { InstancePlaces } from '../intents/instance-places.js';
+import { IdMaps } from '../id-maps/id-maps.js';
+import { requireForeignMemory } from '../core/arriving-state.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { reserveAll } from '../devices/nic/nic-reservations.js';
+import { adoptedConfig } from '../core/own-identity.js';
+import { PendingNames } from '../core/pending-names.js';
+import { requestedProfiles } from '../core/requested-profiles.js';
+import { snapshotEvent } from '../listing/snapshot-render.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { type ArrivingSnapshot, InstanceRefresh } from './instance-refresh.service.js';
 import { liveMigration } from './live-migration.js';
 import { requireMovable } from './live-moves.service.js';
@@ -44,7 +44,7 @@ import { type ArrivalSpec, Migrations } from '../../volumes/migration/migrations
 import { acceptOffer, type AgreedTransfer } from '../../volumes/migration/negotiation.js';
 import { arrivingSnapshots, planSink, type SinkPlan, withoutTemplates } from './sink-plan.js';
 import { progressOn } from '../../volumes/migration/transfer-progress.js';
-import { requireSnapshotsAllowed, requireVolumeOptions } from '@incus/db/admission/project-rules.js';
+import { requireSnapshotsAllowed, requireVolumeOptions } from '@incus/db/repositories/admission/project-rules.js';
 
 /** What is agreed with the source before anything comes. */
 interface Agreement extends AgreedTransfer {

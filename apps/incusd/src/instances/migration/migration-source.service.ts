@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
-import type { InstancePostTarget } from '@incus/api/instance-migration.js';
+import type { InstancePostTarget } from '@incus/api/instances/instance-migration.js';
 import {
   findInstanceSnapshot,
   type InstanceSnapshotRecord,
@@ -17,11 +17,11 @@ import type { Operation } from '../../operations/operation.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { describeForBackup } from '../backups/backup-description.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
+import { describeForBackup } from '../listing/backup-description.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
 import { RunningCopies } from '../snapshots/running-copies.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveMoves } from './live-moves.service.js';
 import { checkLiveAnswer, liveFields } from './live-offer.js';
 import { ServerHandover } from './server-handover.service.js';

@@ -3,21 +3,21 @@ import { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { findInstance, getInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle, InstanceSpec, LiveConnect } from '@incus/drivers/instance/driver.js';
-import { MEMORY } from '@incus/drivers/instance/qemu/live-transfer.js';
+import { MEMORY } from '@incus/drivers/instance/qemu/migration/live-transfer.js';
 import type { Caller } from '../../access/caller.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import type { MigrationLink } from '../../volumes/migration/migration-link.js';
-import { EphemeralRemover } from '../ephemeral-remover.port.js';
-import { InstancePowerService } from '../instance-power.service.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
+import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { liveStream } from './live-connections.js';
 import { LiveMoves } from './live-moves.service.js';
-import { type MoveEnd, MoveSettlement, NOT_OURS } from './move-settlement.js';
+import { type MoveEnd, MoveSettlement, NOT_OURS } from '../intents/move-settlement.js';
 import type { SinkPlan } from './sink-plan.js';
 
 /**

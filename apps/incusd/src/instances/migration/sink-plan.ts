@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { conflict, invalid, notImplemented } from '@incus/base/fault.js';
-import { architectureId, architectureName, architectureOfNode } from '@incus/api/architecture.js';
-import type { DevicesMap } from '@incus/api/config-map.js';
-import { keysOfType } from '@incus/api/instance-config.js';
-import type { InstancesPost } from '@incus/api/instance.js';
+import { architectureId, architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { keysOfType } from '@incus/api/instances/instance-config.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, findInstance, type NewInstance } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
@@ -11,17 +11,17 @@ import type { View } from '@incus/db/store/store.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { offeredSnapshots } from '../../volumes/migration/negotiation.js';
-import { type Destination, staysStateful } from '../arriving-memory.js';
+import { type Destination, staysStateful } from '../core/arriving-state.js';
 import { isOfThePast } from '../backups/restore-plan.js';
-import type { ConfigChecks, Known } from '../config-checks.js';
-import type { IdMaps } from '../id-maps.js';
-import { idmapJson, instanceKey, missingVolatile, rootDisk } from '../instance-spec.js';
-import type { NicOwner } from '../nic-reservations.js';
-import { withOwnIdentity } from '../own-identity.js';
-import { randomMac } from '../random-mac.js';
-import { requestedProfiles } from '../requested-profiles.js';
-import { withTrustedVolatile } from '../guarded-volatile.js';
-import { admit, layered } from '../instance-admission.js';
+import type { ConfigChecks, Known } from '../admission/config-checks.js';
+import type { IdMaps } from '../id-maps/id-maps.js';
+import { idmapJson, instanceKey, missingVolatile, rootDisk } from '../core/instance-spec.js';
+import type { NicOwner } from '../devices/nic/nic-reservations.js';
+import { withOwnIdentity } from '../core/own-identity.js';
+import { randomMac } from '../core/random-mac.js';
+import { requestedProfiles } from '../core/requested-profiles.js';
+import { withTrustedVolatile } from '../admission/guarded-volatile.js';
+import { admit, layered } from '../admission/instance-admission.js';
 
 /** Everything decided about an instance that comes from another server, before anything is done. */
 export interface SinkPlan {

@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import type { StorageVolumeBitmapsPost } from '@incus/api/bitmap.js';
-import { StorageVolumeBitmapsPostSchema } from '@incus/api/bitmap.schema.js';
+import type { StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
+import { StorageVolumeBitmapsPostSchema } from '@incus/api/instances/bitmap.schema.js';
 import { type Caller, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { type Reply, sync } from '../../http/reply.js';

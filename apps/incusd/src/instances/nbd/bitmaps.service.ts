@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/bitmap.js';
-import { quote } from '@incus/api/go-text.js';
+import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { Attachment } from '@incus/db/repositories/volume-attachments.js';
 import type { Caller } from '../../access/caller.js';
 import type { NamedVolume } from '../../storage/volume-names.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { BlockVolumes, rootOf } from './block-volumes.js';
 
 /** Per disk. Each takes memory of the host that no limit of the instance counts. */

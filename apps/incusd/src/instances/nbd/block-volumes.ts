@@ -1,19 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { conflict, invalid } from '@incus/base/fault.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import { type Attachment, attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import { hasNbd, type NbdAccess } from '@incus/drivers/instance/nbd.js';
-import { requireDisk } from '@incus/drivers/storage/disk-file.js';
+import { requireDisk } from '@incus/drivers/disk/disk-file.js';
 import type { Caller } from '../../access/caller.js';
 import { findVolume } from '../../storage/custom-volumes.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { type NamedVolume, refOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { rootDisk } from '../instance-spec.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { rootDisk } from '../core/instance-spec.js';
 
 export const rootOf = (instance: InstanceRecord): Attachment => ({ instance, device: rootDisk(instance.expandedDevices)[0] });
 

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault, invalid, notImplemented } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
@@ -12,10 +12,10 @@ import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import type { NamedVolume } from '../../storage/volume-names.js';
 import { VolumeTurns } from '../../storage/volume-turns.js';
 import type { NbdLock } from '../../volumes/nbd-lock.js';
-import { type Activity, InstanceRuntime } from '../instance-runtime.js';
-import { attachedDisks } from '../instance-spec.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
+import { attachedDisks } from '../core/instance-spec.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { BlockVolumes, rootOf } from './block-volumes.js';
 import { NbdSession, noSession } from './nbd-session.js';
 

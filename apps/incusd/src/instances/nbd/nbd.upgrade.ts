@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { relay } from '../../http/relay.js';
 import type { Upgrade, UpgradeRoute } from '../../http/upgrades.js';
 import type { NbdService } from './nbd.service.js';

@@ -1,6 +1,6 @@
 /** Pieces of UEFI's binary formats. Numbers are little-endian. */
-import { quote } from '@incus/api/go-text.js';
-import { isBase64, isHex } from '@incus/api/nvram.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { isBase64, isHex } from '@incus/api/instances/nvram.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 
 /** Converts between the bytes of a variable and its `data` in the API. Both directions throw for input of another form. */

@@ -2,7 +2,7 @@
  * Device paths as text, such as `PciRoot(0x0)/Pci(0x1,0x1)/\EFI\BOOT\BOOTX64.EFI`.
  * A node is handled as its type, its subtype and its content: the length between them is added last.
  */
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { type Codec, decodeExactly, terminated, uintBytes } from './binary.js';
 import { NODE_KINDS, type NodeKind } from './device-nodes.js';

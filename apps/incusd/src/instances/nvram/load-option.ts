@@ -1,5 +1,5 @@
-import { flag, list, struct, text, texts } from '@incus/api/go-json.schema.js';
-import { quote } from '@incus/api/go-text.js';
+import { flag, list, struct, text, texts } from '@incus/api/values/go-json.schema.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { bytesFrom, type Codec, hexNumber, terminated, uintBytes } from './binary.js';
 import { devicePaths } from './device-path.js';

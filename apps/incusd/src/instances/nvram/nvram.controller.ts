@@ -1,10 +1,10 @@
 import { Controller, Delete, Get, Inject, Patch, Put } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import { decode } from '@incus/api/decode.js';
-import type { InstanceNVRAMPatch } from '@incus/api/nvram.js';
-import { InstanceNVRAMPatchSchema, InstanceNVRAMVariablePutSchema } from '@incus/api/nvram.schema.js';
-import { requireGuid } from '@incus/api/uefi-guids.js';
+import { decode } from '@incus/api/values/decode.js';
+import type { InstanceNVRAMPatch } from '@incus/api/instances/nvram.js';
+import { InstanceNVRAMPatchSchema, InstanceNVRAMVariablePutSchema } from '@incus/api/instances/nvram.schema.js';
+import { requireGuid } from '@incus/api/instances/uefi-guids.js';
 import { notFound } from '@incus/base/fault.js';
 import { type UefiVariable, variableKey } from '@incus/drivers/instance/nvram.js';
 import { type Caller, link } from '../../access/caller.js';

@@ -3,9 +3,9 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { hasNvram, type Nvram, type UefiVariable, variableKey } from '@incus/drivers/instance/nvram.js';
 import type { Caller } from '../../access/caller.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { InstancesService } from '../instances.service.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** The UEFI variables of virtual machines. */
 @Injectable()

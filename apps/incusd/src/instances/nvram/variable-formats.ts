@@ -1,9 +1,9 @@
 /** The format of each variable that is shown and accepted as decoded `data`. */
 import type { z } from 'zod';
-import { decode } from '@incus/api/decode.js';
-import { flag, struct, text, texts, uint32 } from '@incus/api/go-json.schema.js';
-import { quote } from '@incus/api/go-text.js';
-import { VENDOR_GUIDS } from '@incus/api/uefi-guids.js';
+import { decode } from '@incus/api/values/decode.js';
+import { flag, struct, text, texts, uint32 } from '@incus/api/values/go-json.schema.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { VENDOR_GUIDS } from '@incus/api/instances/uefi-guids.js';
 import { invalid } from '@incus/base/fault.js';
 import { type Codec, terminated, uintBytes } from './binary.js';
 import { devicePaths } from './device-path.js';

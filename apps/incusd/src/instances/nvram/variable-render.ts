@@ -1,7 +1,7 @@
 /** Converts between stored UEFI variables and their two forms in the API: JSON, and bytes with headers. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { quote } from '@incus/api/go-text.js';
-import { DEFAULT_ATTRIBUTES, type InstanceNVRAMVariable, type InstanceNVRAMVariablePut } from '@incus/api/nvram.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { DEFAULT_ATTRIBUTES, type InstanceNVRAMVariable, type InstanceNVRAMVariablePut } from '@incus/api/instances/nvram.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import type { UefiVariable } from '@incus/drivers/instance/nvram.js';
 import { decodeExactly, uintBytes } from './binary.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import type { ImagesPost, ImagesPostSource } from '@incus/api/image.js';
-import { splitSnapshotName } from '@incus/api/names.js';
-import type { Operation as OperationRecord } from '@incus/api/operation.js';
+import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import {
   findImage,
   findImagesAnywhere,

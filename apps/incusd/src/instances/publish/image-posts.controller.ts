@@ -1,8 +1,8 @@
 import { Controller, Inject, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import { decode } from '@incus/api/decode.js';
-import { ImagesPostSchema } from '@incus/api/image.schema.js';
+import { decode } from '@incus/api/values/decode.js';
+import { ImagesPostSchema } from '@incus/api/images/image.schema.js';
 import { type Caller, requireTrusted } from '../../access/caller.js';
 import { accepted, acceptedElsewhere, type Reply } from '../../http/reply.js';
 import { CallerOf, HttpRequest } from '../../http/request.js';

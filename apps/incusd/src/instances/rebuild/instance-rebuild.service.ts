@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { keysOfType } from '@incus/api/instance-config.js';
-import type { InstanceSource } from '@incus/api/instance.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { keysOfType } from '@incus/api/instances/instance-config.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
 import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
 import {
   expand,
@@ -24,16 +24,16 @@ import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
-import { eventOf } from '../instance-events.js';
-import { IdMaps } from '../id-maps.js';
-import { withImageDefaults } from '../image-defaults.js';
-import { requireImageDisks } from '../image-disks.service.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { idmapJson } from '../instance-spec.js';
-import { SpecBuilder } from '../spec-builder.js';
-import { SnapshotRecovery } from '../snapshots/snapshot-recovery.js';
-import { ConfigChecks } from '../config-checks.js';
-import { admit, layered } from '../instance-admission.js';
+import { eventOf } from '../core/instance-events.js';
+import { IdMaps } from '../id-maps/id-maps.js';
+import { withImageDefaults } from '../core/image-defaults.js';
+import { requireImageDisks } from '../create/image-disks.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { idmapJson } from '../core/instance-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { admit, layered } from '../admission/instance-admission.js';
 import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
 
 /**

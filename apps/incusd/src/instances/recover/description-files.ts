@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
-import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/image/backup-index.js';
+import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
 import type { VolumeRef } from '@incus/drivers/storage/driver.js';
 import type { UsablePool } from '../../volumes/usable-pool.js';
 import { DESCRIPTION_FILE } from '../backups/description-keeper.js';

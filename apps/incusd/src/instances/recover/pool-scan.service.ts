@@ -1,7 +1,7 @@
 import { lstat, rmdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import {
   instanceNameError,
   projectNameError,
@@ -9,7 +9,7 @@ import {
   snapshotNameError,
   storagePoolNameError,
   storageVolumeNameError,
-} from '@incus/api/names.js';
+} from '@incus/api/values/names.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import { findProject } from '@incus/db/repositories/projects.repository.js';
@@ -19,7 +19,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { mountPointsBelow } from '@incus/drivers/host/mount.js';
 import type { InstanceType } from '@incus/drivers/instance/driver.js';
-import { holdsDisk } from '@incus/drivers/storage/disk-file.js';
+import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { VolumeRef } from '@incus/drivers/storage/driver.js';
 import { checkLayout } from '@incus/drivers/storage/layout-check.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

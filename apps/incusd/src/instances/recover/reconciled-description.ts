@@ -1,5 +1,5 @@
-import { quote } from '@incus/api/go-text.js';
-import type { BackedUpInstance, BackedUpSnapshot, ReadConfig } from '@incus/drivers/image/backup-index.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { BackedUpInstance, BackedUpSnapshot, ReadConfig } from '@incus/drivers/documents/backup-index.js';
 
 /** A snapshot in the pool that the description of its instance lacks. */
 export interface UnlistedSnapshot {

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { configMap, text } from '@incus/api/go-json.schema.js';
+import { configMap, text } from '@incus/api/values/go-json.schema.js';
 
 /** What `incus admin recover` sends: pools to look at. Of those that the database knows only the name counts. */
 export const RecoverPostSchema = z.object({

@@ -2,9 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, faultFrom } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { architectureId, architectureOfNode } from '@incus/api/architecture.js';
-import { quote } from '@incus/api/go-text.js';
-import { isUserKey } from '@incus/api/instance-config.js';
+import { architectureId, architectureOfNode } from '@incus/api/values/architecture.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { isUserKey } from '@incus/api/instances/instance-config.js';
 import { expand, findInstance, getInstance, type InstanceRecord, type NewInstance } from '@incus/db/repositories/instances.repository.js';
 import { findNetwork } from '@incus/db/repositories/networks.repository.js';
 import { getProfile, profileExists } from '@incus/db/repositories/profiles.repository.js';
@@ -29,14 +29,14 @@ import { InstanceRelinks } from '../../storage/instance-relinks.service.js';
 import { refOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { withRootDisk } from '../backups/restore-plan.js';
-import { ConfigChecks } from '../config-checks.js';
-import { InstanceRecovery } from '../instance-recovery.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { type FoundInstance, type FoundVolume, PoolScan, type ScannedPool } from './pool-scan.service.js';
 import { insertRecovered, type Recovered } from './recovered-rows.js';
 import type { RecoverPool } from './recover.schema.js';
-import { volumeDisks, volumeNameOf } from '@incus/db/admission/volume-claims.js';
-import { admit, layered } from '../instance-admission.js';
+import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { admit, layered } from '../admission/instance-admission.js';
 
 /** Field names are the contract's; empty lists are null there. */
 export interface ValidateResult {

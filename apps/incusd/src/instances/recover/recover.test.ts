@@ -2,9 +2,9 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symli
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { parse, stringify } from 'yaml';
-import type { Instance } from '@incus/api/instance.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
-import type { StorageVolume } from '@incus/api/storage-volume.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { DescriptionKeeper } from '../backups/description-keeper.js';
 import type { ValidateResult } from './recover.service.js';

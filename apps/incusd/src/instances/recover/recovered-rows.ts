@@ -1,4 +1,4 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { insertInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { insertInstance, type NewInstance, touchInstance } from '@incus/db/repositories/instances.repository.js';
 import type { ProfileRecord } from '@incus/db/repositories/profiles.repository.js';
@@ -9,8 +9,8 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { Caller } from '../../access/caller.js';
 import { knownConfig } from '../../volumes/known-config.js';
 import { withRootDisk } from '../backups/restore-plan.js';
-import { eventOf } from '../instance-events.js';
-import { adoptedConfig, withOwnIdentity } from '../own-identity.js';
+import { eventOf } from '../core/instance-events.js';
+import { adoptedConfig, withOwnIdentity } from '../core/own-identity.js';
 import type { FoundInstance, ScannedPool } from './pool-scan.service.js';
 
 /** An instance as it will be in the database again. */

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isTrue, quote } from '@incus/api/go-text.js';
-import { checkSnapshotName } from '@incus/api/names.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { checkSnapshotName } from '@incus/api/values/names.js';
 import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import {
   deleteInstanceSnapshot,
@@ -18,12 +18,12 @@ import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots
 import { StoreOf } from '../../store.port.js';
 import { instanceOwner } from '../../volumes/owner-key.js';
 import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot } from '../../volumes/snapshots/snapshot-kind.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { SavedMemory } from '../saved-memory.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SavedMemory } from '../guest/saved-state.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { RunningCopies } from './running-copies.js';
-import { SnapshotRecovery } from './snapshot-recovery.js';
-import { snapshotEvent } from './snapshot-render.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
+import { snapshotEvent } from '../listing/snapshot-render.js';
 
 /** What only snapshots of instances have. */
 @Injectable()

@@ -1,19 +1,19 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import { expiryOf } from '@incus/api/expiry.js';
-import type { InstanceSnapshotPost, InstanceSnapshotPut, InstanceSnapshotsPost } from '@incus/api/instance-snapshot.js';
+import { expiryOf } from '@incus/api/values/expiry.js';
+import type { InstanceSnapshotPost, InstanceSnapshotPut, InstanceSnapshotsPost } from '@incus/api/instances/instance-snapshot.js';
 import {
   InstanceSnapshotPostSchema,
   InstanceSnapshotPutPatchSchema,
   InstanceSnapshotsPostSchema,
-} from '@incus/api/instance-snapshot.schema.js';
+} from '@incus/api/instances/instance-snapshot.schema.js';
 import type { Caller } from '../../access/caller.js';
 import { filtered } from '../../http/list.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
 import { MigrationSourceService } from '../migration/migration-source.service.js';
 import { InstanceSnapshotsService } from './instance-snapshots.service.js';
-import { etagOfSnapshot } from './snapshot-render.js';
+import { etagOfSnapshot } from '../listing/snapshot-render.js';
 
 @Controller('1.0/instances/:instance/snapshots')
 export class InstanceSnapshotsController {

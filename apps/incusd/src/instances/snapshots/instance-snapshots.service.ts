@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceSnapshot, InstanceSnapshotPost, InstanceSnapshotsPost } from '@incus/api/instance-snapshot.js';
-import { checkSnapshotName } from '@incus/api/names.js';
+import type { InstanceSnapshot, InstanceSnapshotPost, InstanceSnapshotsPost } from '@incus/api/instances/instance-snapshot.js';
+import { checkSnapshotName } from '@incus/api/values/names.js';
 import {
   findInstanceSnapshot,
   findInstanceSnapshotById,
@@ -20,9 +20,9 @@ import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots
 import { StoreOf } from '../../store.port.js';
 import { requireAllowed } from '../../volumes/restrictions.js';
 import { Snapshots } from '../../volumes/snapshots/snapshots.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
-import { renderSnapshot } from './snapshot-render.js';
+import { renderSnapshot } from '../listing/snapshot-render.js';
 
 export interface FoundSnapshot {
   readonly instance: InstanceRecord;

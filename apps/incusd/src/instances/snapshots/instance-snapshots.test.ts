@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readFileSync, readlinkSync, renameSync, writeFil
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { Instance, InstanceFull } from '@incus/api/instance.js';
-import type { InstanceSnapshot } from '@incus/api/instance-snapshot.js';
+import type { Instance, InstanceFull } from '@incus/api/instances/instance.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;

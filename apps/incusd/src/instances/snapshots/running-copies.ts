@@ -4,9 +4,9 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { LocalStoreOf } from '../../store.port.js';
-import { eventOf } from '../instance-events.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { SpecBuilder } from '../spec-builder.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Keeps an instance still while its files are copied. */
 @Injectable()

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { ORIGIN_KEY } from '@incus/db/repositories/evacuation-origins.repository.js';
 import { findInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
 import {
@@ -21,23 +21,23 @@ import { demandReferences } from '../../access/referenced-objects.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
-import { InstanceChangeService } from '../instance-change.service.js';
-import { eventOf } from '../instance-events.js';
-import { InstancePowerService } from '../instance-power.service.js';
-import { InstanceRuntime } from '../instance-runtime.js';
-import { rootDisk, rootPool } from '../instance-spec.js';
-import { withRootDisk } from '../migration/relocation-plan.js';
-import { withOwnIdentity } from '../own-identity.js';
-import { GROUP_KEY } from '../placement-facts.js';
-import { SpecBuilder } from '../spec-builder.js';
-import { READY_KEY, withVolatile } from '../volatile-keys.js';
-import { SnapshotRecovery } from './snapshot-recovery.js';
-import { ConfigChecks } from '../config-checks.js';
-import { withTrustedVolatile } from '../guarded-volatile.js';
-import { admit } from '../instance-admission.js';
-import { afterRestart } from '../failed-restart.js';
+import { InstanceChangeService } from '../update/instance-change.service.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { rootDisk, rootPool } from '../core/instance-spec.js';
+import { withRootDisk } from '../placement/relocation-plan.js';
+import { withOwnIdentity } from '../core/own-identity.js';
+import { GROUP_KEY } from '../core/placement-facts.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { READY_KEY, withVolatile } from '../spec/volatile-keys.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { withTrustedVolatile } from '../admission/guarded-volatile.js';
+import { admit } from '../admission/instance-admission.js';
+import { afterRestart } from '../lifecycle/failed-restart.js';
 import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
-import { DiskSizes } from '../disk-sizes.js';
+import { DiskSizes } from '../guest/disk-sizes.js';
 
 /**
  * Makes an instance what it was when a snapshot was taken: files, configuration, devices. The former files are kept

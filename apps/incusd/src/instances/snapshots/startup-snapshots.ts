@@ -8,7 +8,7 @@ import { requireAllowed } from '../../volumes/restrictions.js';
 import { isStartupScheduled } from '../../volumes/snapshots/snapshot-schedule.js';
 import { Snapshots, UNNAMED } from '../../volumes/snapshots/snapshots.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
-import type { StartupSnapshots } from './startup-snapshots.port.js';
+import type { StartupSnapshots } from '../core/startup-snapshots.port.js';
 
 /** Takes the snapshots of `@startup` schedules. */
 @Injectable()

@@ -1,10 +1,10 @@
 import { invalid } from '@incus/base/fault.js';
-import { listItems, quote } from '@incus/api/go-text.js';
-import type { NetworkAclPut, NetworkAclRule } from '@incus/api/network-acl.js';
-import { isPort, isUint8 } from '@incus/api/value-checks.js';
-import { isAddressSet } from '@incus/drivers/network/address-set-names.js';
-import { subjectFamily } from '@incus/drivers/network/acl-rules.js';
-import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/list-limits.js';
+import { listItems, quote } from '@incus/api/values/go-text.js';
+import type { NetworkAclPut, NetworkAclRule } from '@incus/api/networks/network-acl.js';
+import { isPort, isUint8 } from '@incus/api/values/value-checks.js';
+import { isAddressSet } from '@incus/drivers/network/firewall/address-set-names.js';
+import { subjectFamily } from '@incus/drivers/network/firewall/acl-rules.js';
+import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import { isPeerSubject, unknownPeer } from './peer-subjects.js';
 
 const ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;

@@ -1,4 +1,4 @@
-import { listItems } from '@incus/api/go-text.js';
+import { listItems } from '@incus/api/values/go-text.js';
 import { listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/network-acls.repository.js';
 import { listNicsWithAcls, listNetworks, type NetworkRecord, type NicUser } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';

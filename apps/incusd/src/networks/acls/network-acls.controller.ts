@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkAclPost, NetworkAclPut, NetworkAclsPost } from '@incus/api/network-acl.js';
-import { NetworkAclPostSchema, NetworkAclPutSchema, NetworkAclsPostSchema } from '@incus/api/network-acl.schema.js';
+import type { NetworkAclPost, NetworkAclPut, NetworkAclsPost } from '@incus/api/networks/network-acl.js';
+import { NetworkAclPostSchema, NetworkAclPutSchema, NetworkAclsPostSchema } from '@incus/api/networks/network-acl.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { checkIfMatch, created, raw, type Reply, sync } from '../../http/reply.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { pathEscape } from '@incus/api/go-url.js';
-import { sorted } from '@incus/api/etag.js';
-import { networkAclNameError, requireName } from '@incus/api/names.js';
-import type { NetworkAcl, NetworkAclPut, NetworkAclsPost } from '@incus/api/network-acl.js';
+import { pathEscape } from '@incus/api/values/go-url.js';
+import { sorted } from '@incus/api/values/etag.js';
+import { networkAclNameError, requireName } from '@incus/api/values/names.js';
+import type { NetworkAcl, NetworkAclPut, NetworkAclsPost } from '@incus/api/networks/network-acl.js';
 import {
   deleteNetworkAcl,
   findNetworkAcl,
@@ -18,7 +18,7 @@ import { listAddressSetNames } from '@incus/db/repositories/network-address-sets
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { readAclLog } from '@incus/drivers/network/ovn/ovn-acl-log.js';
-import { isAddressSet } from '@incus/drivers/network/address-set-names.js';
+import { isAddressSet } from '@incus/drivers/network/firewall/address-set-names.js';
 import { memoized } from '@incus/base/memoized.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

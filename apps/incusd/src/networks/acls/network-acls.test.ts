@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { NetworkAcl, NetworkAclPut } from '@incus/api/network-acl.js';
+import type { NetworkAcl, NetworkAclPut } from '@incus/api/networks/network-acl.js';
 import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
 import { listFilteredInstances } from '@incus/db/repositories/nic-filters.repository.js';
-import type { FakeNetworkDriver } from '@incus/drivers/network/fake.driver.js';
+import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { InstanceRuntime } from '../../instances/instance-runtime.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { checkedAcl } from './acl-checks.js';
 

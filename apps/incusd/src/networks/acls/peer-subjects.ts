@@ -1,5 +1,5 @@
-import { listItems, quote } from '@incus/api/go-text.js';
-import type { NetworkAclRule } from '@incus/api/network-acl.js';
+import { listItems, quote } from '@incus/api/values/go-text.js';
+import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { invalid } from '@incus/base/fault.js';
 import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/network-acls.repository.js';
 import { listNetworkPeers, listPeersOfProject } from '@incus/db/repositories/network-peers.repository.js';

@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
 import { firstOverlap, firstOverlapInSteps, type Overlap } from '@incus/base/range-overlap.js';
-import { quote } from '@incus/api/go-text.js';
-import { LIST_LIMITS, requireAtMost } from '@incus/api/list-limits.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { LIST_LIMITS, requireAtMost } from '@incus/api/values/list-limits.js';
 import type { AddressSetContent } from '@incus/db/repositories/network-address-sets.repository.js';
-import { formatCidr, formatIp, networkOf, parseCidr, parseIp, positionOf, spanOf } from '@incus/drivers/network/ip-address.js';
+import { formatCidr, formatIp, networkOf, parseCidr, parseIp, positionOf, spanOf } from '@incus/drivers/network/addresses/ip-address.js';
 
 interface Entry {
   readonly text: string;

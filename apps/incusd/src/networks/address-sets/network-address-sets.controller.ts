@@ -1,12 +1,12 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkAddressSetPost, NetworkAddressSetPut, NetworkAddressSetsPost } from '@incus/api/network-address-set.js';
+import type { NetworkAddressSetPost, NetworkAddressSetPut, NetworkAddressSetsPost } from '@incus/api/networks/network-address-set.js';
 import {
   NetworkAddressSetPostSchema,
   NetworkAddressSetPutPatchSchema,
   NetworkAddressSetPutSchema,
   NetworkAddressSetsPostSchema,
-} from '@incus/api/network-address-set.schema.js';
+} from '@incus/api/networks/network-address-set.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { sorted } from '@incus/api/etag.js';
-import { networkAclNameError, requireName } from '@incus/api/names.js';
-import type { NetworkAddressSet, NetworkAddressSetPut, NetworkAddressSetsPost } from '@incus/api/network-address-set.js';
+import { sorted } from '@incus/api/values/etag.js';
+import { networkAclNameError, requireName } from '@incus/api/values/names.js';
+import type { NetworkAddressSet, NetworkAddressSetPut, NetworkAddressSetsPost } from '@incus/api/networks/network-address-set.js';
 import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
 import {
   type AddressSetRecord,
@@ -17,8 +17,8 @@ import {
 } from '@incus/db/repositories/network-address-sets.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { setsNamedBy } from '@incus/drivers/network/address-set-names.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import { setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { type Caller, link } from '../../access/caller.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,4 +1,4 @@
-import { networkOf, parseCidr, parseIp } from '@incus/drivers/network/ip-address.js';
+import { networkOf, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 
 /** Messages of BGP (RFC 4271), with addresses of both families (RFC 4760), numbers of four bytes (RFC 6793) and graceful restart (RFC 4724). Pure. */
 

@@ -1,7 +1,7 @@
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { canonicalValue } from '@incus/drivers/network/canonical-values.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 
 /** A neighbour that is told which addresses are reached through this member. */
 export interface BgpPeer {

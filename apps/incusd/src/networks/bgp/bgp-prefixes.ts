@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isTrue, listItems } from '@incus/api/go-text.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/ip-address.js';
+import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { devicesOn } from '../network-devices.js';

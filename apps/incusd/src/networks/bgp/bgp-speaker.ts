@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { signConnection, signedConnection } from '@incus/drivers/host/signed-connection.js';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { readQuery, writeAnswer } from './dns-message.js';
 import { labelsOf, nameText, readName } from './dns-names.js';
-import { reverseName } from '@incus/drivers/network/ip-address.js';
+import { reverseName } from '@incus/drivers/network/addresses/ip-address.js';
 import { encodeValue } from './dns-records.js';
 import { isGenuine, signAnswer } from './transaction-signature.js';
 

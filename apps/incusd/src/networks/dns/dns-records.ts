@@ -1,4 +1,4 @@
-import { parseIp } from '@incus/drivers/network/ip-address.js';
+import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { labelsOf, wireName } from './dns-names.js';
 
 /** A record as a zone file has it, with whole names. */

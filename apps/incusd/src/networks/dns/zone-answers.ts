@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ZoneRecord } from '@incus/db/repositories/network-zones.repository.js';
-import { canonicalValue } from '@incus/drivers/network/canonical-values.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { Log } from '../../log.js';
 import {
   type DnsQuery,

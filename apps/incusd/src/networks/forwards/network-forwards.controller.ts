@@ -1,7 +1,11 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkForwardPut, NetworkForwardsPost } from '@incus/api/network-forward.js';
-import { NetworkForwardPutPatchSchema, NetworkForwardPutSchema, NetworkForwardsPostSchema } from '@incus/api/network-forward.schema.js';
+import type { NetworkForwardPut, NetworkForwardsPost } from '@incus/api/networks/network-forward.js';
+import {
+  NetworkForwardPutPatchSchema,
+  NetworkForwardPutSchema,
+  NetworkForwardsPostSchema,
+} from '@incus/api/networks/network-forward.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { sorted } from '@incus/api/etag.js';
-import type { NetworkForward, NetworkForwardPut, NetworkForwardsPost } from '@incus/api/network-forward.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { sorted } from '@incus/api/values/etag.js';
+import type { NetworkForward, NetworkForwardPut, NetworkForwardsPost } from '@incus/api/networks/network-forward.js';
 import {
   deleteNetworkForward,
   insertNetworkForward,
@@ -12,11 +12,11 @@ import {
 } from '@incus/db/repositories/network-forwards.repository.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { checkForwardAddresses, forwardSize, planForward } from '@incus/drivers/network/forward-rules.js';
-import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent-rules.js';
+import { checkForwardAddresses, forwardSize, planForward } from '@incus/drivers/network/firewall/forward-rules.js';
+import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import type { AddressForward } from '@incus/drivers/network/driver.js';
-import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/list-limits.js';
+import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import type { NetworkAllocations } from '@incus/api/network.js';
+import type { NetworkAllocations } from '@incus/api/networks/network.js';
 import { NetworksSlice } from '../../../../../test/fixtures/networks-slice.js';
 
 let slice: NetworksSlice;

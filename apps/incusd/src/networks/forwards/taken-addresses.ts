@@ -1,11 +1,11 @@
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isTrue, listItems } from '@incus/api/go-text.js';
-import { parseProxySide } from '@incus/api/proxy-device.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
+import { parseProxySide } from '@incus/api/devices/proxy-device.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { contains, type IpAddress, networkOf, parseIp, parseSubnet } from '@incus/drivers/network/ip-address.js';
+import { contains, type IpAddress, networkOf, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 
 /**

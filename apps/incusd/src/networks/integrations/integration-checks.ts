@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { oneLine } from '@incus/api/value-checks.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { oneLine } from '@incus/api/values/value-checks.js';
 
 /** Bytes, as for every other name. */
 const NAME_BYTES_MAX = 63;

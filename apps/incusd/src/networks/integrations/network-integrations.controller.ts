@@ -1,12 +1,12 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkIntegrationPost, NetworkIntegrationPut, NetworkIntegrationsPost } from '@incus/api/network-integration.js';
+import type { NetworkIntegrationPost, NetworkIntegrationPut, NetworkIntegrationsPost } from '@incus/api/networks/network-integration.js';
 import {
   NetworkIntegrationPostSchema,
   NetworkIntegrationPutPatchSchema,
   NetworkIntegrationPutSchema,
   NetworkIntegrationsPostSchema,
-} from '@incus/api/network-integration.schema.js';
+} from '@incus/api/networks/network-integration.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

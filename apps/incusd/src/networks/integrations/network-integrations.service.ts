@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { sorted } from '@incus/api/etag.js';
-import type { NetworkIntegration, NetworkIntegrationPut, NetworkIntegrationsPost } from '@incus/api/network-integration.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { sorted } from '@incus/api/values/etag.js';
+import type { NetworkIntegration, NetworkIntegrationPut, NetworkIntegrationsPost } from '@incus/api/networks/network-integration.js';
 import {
   deleteIntegration,
   getIntegration,

@@ -1,11 +1,11 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkLoadBalancerPut, NetworkLoadBalancersPost } from '@incus/api/network-load-balancer.js';
+import type { NetworkLoadBalancerPut, NetworkLoadBalancersPost } from '@incus/api/networks/network-load-balancer.js';
 import {
   NetworkLoadBalancerPutPatchSchema,
   NetworkLoadBalancerPutSchema,
   NetworkLoadBalancersPostSchema,
-} from '@incus/api/network-load-balancer.schema.js';
+} from '@incus/api/networks/network-load-balancer.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

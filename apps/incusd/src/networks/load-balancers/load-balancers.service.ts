@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { sorted } from '@incus/api/etag.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { sorted } from '@incus/api/values/etag.js';
 import type {
   NetworkLoadBalancer,
   NetworkLoadBalancerPut,
   NetworkLoadBalancersPost,
   NetworkLoadBalancerState,
-} from '@incus/api/network-load-balancer.js';
+} from '@incus/api/networks/network-load-balancer.js';
 import {
   deleteLoadBalancer,
   insertLoadBalancer,
@@ -17,10 +17,10 @@ import {
 } from '@incus/db/repositories/network-load-balancers.repository.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { formatIp, parseIp } from '@incus/drivers/network/ip-address.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { balancerSize, checkBalancer } from '@incus/drivers/network/ovn/balancer-rules.js';
-import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/list-limits.js';
+import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isTrue, listItems, quote } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { findNetwork, getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
@@ -17,7 +17,7 @@ import {
   parseIp,
   parseSubnet,
   spanOf,
-} from '@incus/drivers/network/ip-address.js';
+} from '@incus/drivers/network/addresses/ip-address.js';
 import { overlapTest, type Range } from '@incus/base/range-overlap.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { devicesOn } from '../network-devices.js';

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { findNetworkById, type NetworkRecord, updateNetwork } from '@incus/db/repositories/networks.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
-import { eui64Address, formatIp } from '@incus/drivers/network/ip-address.js';
+import { eui64Address, formatIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { routerMac } from '@incus/drivers/network/ovn/router-mac.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';

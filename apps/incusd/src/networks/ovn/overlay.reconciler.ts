@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { Log } from '../../log.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';

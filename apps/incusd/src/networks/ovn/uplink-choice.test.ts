@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { messageOf } from '@incus/base/fault.js';
-import { parseCidr } from '@incus/drivers/network/ip-address.js';
+import { parseCidr } from '@incus/drivers/network/addresses/ip-address.js';
 import { routedCheck } from './uplink-choice.js';
 
 const UPLINK = {

@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import { coverTest, type Range } from '@incus/base/range-overlap.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { isFalseOrEmpty, listItems, quote } from '@incus/api/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalseOrEmpty, listItems, quote } from '@incus/api/values/go-text.js';
 import { getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -15,8 +15,8 @@ import {
   parseCidr,
   parseIp,
   spanOf,
-} from '@incus/drivers/network/ip-address.js';
-import { parseRange } from '@incus/drivers/network/network-rules.js';
+} from '@incus/drivers/network/addresses/ip-address.js';
+import { parseRange } from '@incus/drivers/network/config/network-rules.js';
 import { uplinkGateway } from '@incus/drivers/network/ovn/ovn-addresses.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 

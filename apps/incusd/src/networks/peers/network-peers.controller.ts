@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { NetworkPeerPut, NetworkPeersPost } from '@incus/api/network-peer.js';
-import { NetworkPeerPutPatchSchema, NetworkPeerPutSchema, NetworkPeersPostSchema } from '@incus/api/network-peer.schema.js';
+import type { NetworkPeerPut, NetworkPeersPost } from '@incus/api/networks/network-peer.js';
+import { NetworkPeerPutPatchSchema, NetworkPeerPutSchema, NetworkPeersPostSchema } from '@incus/api/networks/network-peer.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, faultFrom, invalid, messageOf, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { networkAclNameError, requireName } from '@incus/api/names.js';
-import { sorted } from '@incus/api/etag.js';
-import type { NetworkPeer, NetworkPeerPut, NetworkPeersPost } from '@incus/api/network-peer.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { networkAclNameError, requireName } from '@incus/api/values/names.js';
+import { sorted } from '@incus/api/values/etag.js';
+import type { NetworkPeer, NetworkPeerPut, NetworkPeersPost } from '@incus/api/networks/network-peer.js';
 import {
   deleteNetworkPeer,
   insertNetworkPeer,
@@ -13,7 +13,7 @@ import {
 } from '@incus/db/repositories/network-peers.repository.js';
 import { getIntegration } from '@incus/db/repositories/network-integrations.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
-import { OvnDriver } from '@incus/drivers/network/ovn.driver.js';
+import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import type { OvnTransit } from '@incus/drivers/network/ovn/ovn-network.js';
 import type { OvnTransits } from '@incus/drivers/network/ovn/ovn-transits.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';

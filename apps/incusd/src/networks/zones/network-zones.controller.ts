@@ -6,7 +6,7 @@ import type {
   NetworkZoneRecordPut,
   NetworkZoneRecordsPost,
   NetworkZonesPost,
-} from '@incus/api/network-zone.js';
+} from '@incus/api/networks/network-zone.js';
 import {
   NetworkZonePutPatchSchema,
   NetworkZonePutSchema,
@@ -14,7 +14,7 @@ import {
   NetworkZoneRecordPutSchema,
   NetworkZoneRecordsPostSchema,
   NetworkZonesPostSchema,
-} from '@incus/api/network-zone.schema.js';
+} from '@incus/api/networks/network-zone.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { mergePatch } from '../../http/patch.js';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { pathEscape } from '@incus/api/go-url.js';
-import { sorted } from '@incus/api/etag.js';
+import { pathEscape } from '@incus/api/values/go-url.js';
+import { sorted } from '@incus/api/values/etag.js';
 import type {
   NetworkZone,
   NetworkZonePut,
@@ -10,7 +10,7 @@ import type {
   NetworkZoneRecordPut,
   NetworkZoneRecordsPost,
   NetworkZonesPost,
-} from '@incus/api/network-zone.js';
+} from '@incus/api/networks/network-zone.js';
 import {
   deleteZone,
   deleteZoneEntry,
@@ -28,7 +28,7 @@ import {
 } from '@incus/db/repositories/network-zones.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/list-limits.js';
+import { LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import type { Caller } from '../../access/caller.js';
 import { seesInherited } from '../../access/rights.js';
 import { visibleConfig } from '../../access/secret-keys.js';
@@ -39,7 +39,7 @@ import { keyOfName } from '../dns/dns-names.js';
 import { ownerName } from '../dns/dns-records.js';
 import { checkNameServers, checkRecordEntries, requireDnsName } from './servable-zones.js';
 import { checkEntryConfig, checkZoneConfig, checkZoneName, isSecretZoneKey } from './zone-checks.js';
-import { zoneAllowed } from '@incus/api/project-restrictions.js';
+import { zoneAllowed } from '@incus/api/projects/project-restrictions.js';
 
 /** What the ETag of a zone covers, in the contract's order. */
 export const zoneEtag = (zone: Pick<NetworkZone, 'name' | 'description' | 'config'>): unknown => [

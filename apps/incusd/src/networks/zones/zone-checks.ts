@@ -1,8 +1,8 @@
 import { invalid, notImplemented } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import type { KeyTexts } from '@incus/api/key-text.js';
-import type { NetworkZoneRecordEntry } from '@incus/api/network-zone.js';
-import { anything, type Check, isBool, isIp, listOf, oneLine, optional } from '@incus/api/value-checks.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { KeyTexts } from '@incus/api/values/key-text.js';
+import type { NetworkZoneRecordEntry } from '@incus/api/networks/network-zone.js';
+import { anything, type Check, isBool, isIp, listOf, oneLine, optional } from '@incus/api/values/value-checks.js';
 import { canServe, encodeValue, syntaxOf, TTL_MAX_S } from '../dns/dns-records.js';
 
 type Config = Readonly<Record<string, string>>;

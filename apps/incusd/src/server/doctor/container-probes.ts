@@ -7,8 +7,8 @@ import { readKernelFeatures } from '@incus/drivers/host/kernel.js';
 import { installAdvice } from '@incus/drivers/host/packages.js';
 import { findLxcfs, lxcVersion } from '@incus/drivers/instance/lxc/lxc-host.js';
 import type { Paths } from '../../config/settings.js';
-import { COUNT_MIN, subordinateRange } from '../../instances/id-maps.js';
-import type { IdSpan } from '../../instances/isolated-ids.js';
+import { COUNT_MIN, subordinateRange } from '../../instances/id-maps/id-maps.js';
+import type { IdSpan } from '../../instances/id-maps/isolated-ids.js';
 import { MESSAGES, missingControllers } from '../../warnings/host-warnings.js';
 
 export const containerProbes = (paths: Paths): Probes => ({

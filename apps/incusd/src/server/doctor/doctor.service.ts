@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { HostCheck } from '@incus/api/doctor.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { runProbes } from '@incus/drivers/host/host-check.js';
-import { checkMachineHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
+import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
 import { Settings } from '../../config/settings.js';
-import { machineNeeds } from '../../instances/machine-needs.js';
+import { machineNeeds } from '../../instances/core/vm-requirements.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { NetworksHere } from '../../networks/networks-here.js';
 import { StorageFacts } from '../../storage/storage-facts.port.js';
@@ -38,7 +38,7 @@ export class DoctorService {
 
   /** Everything for VMs is optional until a VM of this member cannot start without it. */
   private async machineChecks(): Promise<HostCheck[]> {
-    const { checks } = await checkMachineHost(this.settings.agentPath);
+    const { checks } = await checkVmHost(this.settings.agentPath);
     const instances = this.store.readNow((view) => listInstances(view, undefined));
     const machines = instances.filter(({ type, nodeId }) => type === 'virtual-machine' && nodeId === this.thisMember.id);
     const required = new Set(machines.flatMap((machine) => machineNeeds(machine).required));

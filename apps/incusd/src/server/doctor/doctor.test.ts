@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { HostCheck } from '@incus/api/doctor.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { judgeSubordinateIds } from './container-probes.js';
 

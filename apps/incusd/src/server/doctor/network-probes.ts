@@ -1,7 +1,7 @@
 import { findProgram } from '@incus/drivers/host/find-program.js';
 import { failure, ok, type Outcome, probePrograms, type Probes, warning } from '@incus/drivers/host/host-check.js';
 import { probeModules } from '@incus/drivers/host/module-check.js';
-import { blockedForwarding } from '@incus/drivers/network/blocked-forwarding.js';
+import { blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 
 type Bridge = Pick<NetworkSpec, 'id' | 'name' | 'config'>;

@@ -6,7 +6,7 @@ import { volumeBackups } from '@incus/db/repositories/backups.repository.js';
 import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type BackupLayout, CUSTOM_DISK_LAYOUT, CUSTOM_FILES_LAYOUT } from '@incus/drivers/image/backup-layout.js';
-import { requireDisk } from '@incus/drivers/storage/disk-file.js';
+import { requireDisk } from '@incus/drivers/disk/disk-file.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import type { BackupPlace } from '../../volumes/backups/backup-files.js';
 import { volumeOwner } from '../../volumes/owner-key.js';

@@ -1,10 +1,10 @@
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import type { StorageVolumeBackup } from '@incus/api/storage-volume.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { StorageVolumeBackup } from '@incus/api/storage/storage-volume.js';
 import type { BackupRecord } from '@incus/db/repositories/backups.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { VolumeBackupConfig } from '@incus/drivers/image/backup-index.js';
+import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { renderVolumeSnapshot } from '../volume-snapshots/volume-snapshot-render.js';
 
 /** A backup as the contract shows it, fields in its order. */

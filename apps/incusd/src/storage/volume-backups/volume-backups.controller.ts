@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import type { StorageVolumeBackupPost, StorageVolumeBackupsPost } from '@incus/api/storage-volume.js';
-import { StorageVolumeBackupPostSchema, StorageVolumeBackupsPostSchema } from '@incus/api/storage-volume.schema.js';
+import type { StorageVolumeBackupPost, StorageVolumeBackupsPost } from '@incus/api/storage/storage-volume.js';
+import { StorageVolumeBackupPostSchema, StorageVolumeBackupsPostSchema } from '@incus/api/storage/storage-volume.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { accepted, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { backupNameError, requireName } from '@incus/api/names.js';
-import type { StorageVolumeBackup, StorageVolumeBackupPost, StorageVolumeBackupsPost } from '@incus/api/storage-volume.js';
+import { backupNameError, requireName } from '@incus/api/values/names.js';
+import type { StorageVolumeBackup, StorageVolumeBackupPost, StorageVolumeBackupsPost } from '@incus/api/storage/storage-volume.js';
 import { type BackupRecord, volumeBackups } from '@incus/db/repositories/backups.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Event, EventLifecycle } from '@incus/api/event.js';
+import type { Event, EventLifecycle } from '@incus/api/server/event.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 

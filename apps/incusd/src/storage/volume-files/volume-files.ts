@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { splitSnapshotName } from '@incus/api/names.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';

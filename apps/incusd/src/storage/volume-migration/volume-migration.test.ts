@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import type { StorageVolumesPost } from '@incus/api/storage-volume.js';
-import { parseByteSize } from '@incus/api/units.js';
-import { requireShortLists } from '@incus/api/list-limits.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import {
@@ -19,7 +19,7 @@ import {
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { diskBytesOf } from '@incus/drivers/storage/disk-file.js';
+import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
 import type { MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import { suitableTypes, type TransferScope, type TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
@@ -44,8 +44,8 @@ import { snapshotRef, volumeSnapshotEvent } from '../volume-snapshots/volume-sna
 import { VolumeTurns } from '../volume-turns.js';
 import { isUsedByRunning } from '../volume-users.js';
 import { transferOf, travelTypes } from './volume-travel.js';
-import { admitArrivingVolume } from '@incus/db/admission/admission.js';
-import { requireSnapshotsAllowed } from '@incus/db/admission/project-rules.js';
+import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
+import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { requireCountedSize } from '../counted-size.js';
 import { reconcileVolumeSize } from '../disk-size-setting.js';
 

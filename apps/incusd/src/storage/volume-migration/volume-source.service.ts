@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
-import type { StorageVolumePostTarget } from '@incus/api/storage-volume.js';
+import type { StorageVolumePostTarget } from '@incus/api/storage/storage-volume.js';
 import { findVolumeSnapshot, type StorageVolumeSnapshotRecord } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { VolumeBackupConfig } from '@incus/drivers/image/backup-index.js';
-import { diskBytesIn } from '@incus/drivers/storage/disk-file.js';
+import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
+import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
 import type { SnapshotRef, VolumeRef } from '@incus/drivers/storage/driver.js';
 import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
 import { suitableTypes } from '@incus/drivers/storage/transport/volume-transfer.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
-import { quote } from '@incus/api/go-text.js';
-import { snapshotNameError } from '@incus/api/names.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { snapshotNameError } from '@incus/api/values/names.js';
 import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import {
   deleteVolumeSnapshot,

@@ -1,5 +1,5 @@
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import type { StorageVolumeSnapshotRecord } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord, VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';

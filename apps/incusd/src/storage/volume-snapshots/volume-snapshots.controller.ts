@@ -1,13 +1,13 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import { ZERO_TIME } from '@incus/api/envelope.js';
-import type { StorageVolumeSnapshotPost, StorageVolumeSnapshotPut, StorageVolumeSnapshotsPost } from '@incus/api/storage-volume.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { StorageVolumeSnapshotPost, StorageVolumeSnapshotPut, StorageVolumeSnapshotsPost } from '@incus/api/storage/storage-volume.js';
 import {
   StorageVolumeSnapshotPostSchema,
   StorageVolumeSnapshotPutPatchSchema,
   StorageVolumeSnapshotPutSchema,
   StorageVolumeSnapshotsPostSchema,
-} from '@incus/api/storage-volume.schema.js';
+} from '@incus/api/storage/storage-volume.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { mergePatch } from '../../http/patch.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';

@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
-import { expiryOf } from '@incus/api/expiry.js';
-import { quote } from '@incus/api/go-text.js';
-import { requireName, storageVolumeNameError } from '@incus/api/names.js';
+import { expiryOf } from '@incus/api/values/expiry.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
 import type {
   StorageVolumeSnapshot,
   StorageVolumeSnapshotPost,
   StorageVolumeSnapshotPut,
   StorageVolumeSnapshotsPost,
-} from '@incus/api/storage-volume.js';
+} from '@incus/api/storage/storage-volume.js';
 import {
   findVolumeSnapshot,
   listVolumeSnapshots,

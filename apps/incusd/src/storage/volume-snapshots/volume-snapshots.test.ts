@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 

@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
-import { isUnsetTimestamp } from '@incus/api/time.js';
-import { formatByteSize } from '@incus/api/units.js';
-import { ServerConfigValues } from '@incus/api/server-config.js';
+import { isUnsetTimestamp } from '@incus/api/values/time.js';
+import { formatByteSize } from '@incus/api/values/units.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';

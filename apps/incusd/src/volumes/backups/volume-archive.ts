@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
-import { type BackupIndex, backupIndexYaml } from '@incus/drivers/image/backup-index.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type BackupIndex, backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
 import { type BackupLayout, packedParts, unpackParts } from '@incus/drivers/image/backup-layout.js';
 import { packBackup } from '@incus/drivers/image/backup-pack.js';
 import { unpackBackupStreams } from '@incus/drivers/image/backup-unpack.js';

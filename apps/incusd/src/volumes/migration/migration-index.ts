@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 const config = z.record(z.string(), z.string()).nullish();
 const described = z.object({ description: z.string().optional(), config, content_type: z.string().optional() });

@@ -1,5 +1,5 @@
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { requireName, snapshotNameError } from '@incus/api/names.js';
+import { requireName, snapshotNameError } from '@incus/api/values/names.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import {
   matchTypes,

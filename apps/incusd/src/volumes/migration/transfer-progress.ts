@@ -1,4 +1,4 @@
-import { formatByteSize } from '@incus/api/units.js';
+import { formatByteSize } from '@incus/api/values/units.js';
 import type { Operation } from '../../operations/operation.js';
 
 /** Clients redraw a line for every change: a few a second is what an eye can follow. */

@@ -1,5 +1,5 @@
 import type { Fault } from '@incus/base/fault.js';
-import type { ConfigMap } from '@incus/api/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { StorageVolumeSnapshot } from '@incus/api/storage-volume.js';
+import type { StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import type { AbortSignalLike, Clock } from '@incus/base/clock.js';
 import { pino } from 'pino';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';

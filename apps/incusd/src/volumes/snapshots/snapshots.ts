@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { expiryAfter, expiryOf } from '@incus/api/expiry.js';
+import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';

@@ -1,4 +1,4 @@
-import type { ResourcesGpuCard } from '@incus/api/resources.js';
+import type { ResourcesGpuCard } from '@incus/api/host/resources.js';
 import { DeviceNames } from '../resources/device-names.js';
 import { readGpu } from '../resources/gpu.js';
 import type { SysTree } from '../resources/sys-tree.js';

@@ -1,5 +1,11 @@
 import { machine } from 'node:os';
-import type { ResourcesCpu, ResourcesCpuCache, ResourcesCpuCore, ResourcesCpuSocket, ResourcesCpuThread } from '@incus/api/resources.js';
+import type {
+  ResourcesCpu,
+  ResourcesCpuCache,
+  ResourcesCpuCore,
+  ResourcesCpuSocket,
+  ResourcesCpuThread,
+} from '@incus/api/host/resources.js';
 import { nonEmpty, nonZero, parseRanges, present, type SysTree } from './sys-tree.js';
 
 const CPUS = '/sys/devices/system/cpu';

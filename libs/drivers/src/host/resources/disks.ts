@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
-import type { ResourcesStorage, ResourcesStorageDisk, ResourcesStorageDiskPartition } from '@incus/api/resources.js';
+import type { ResourcesStorage, ResourcesStorageDisk, ResourcesStorageDiskPartition } from '@incus/api/host/resources.js';
 import { nonEmpty, numaNode, pciAddress, present, type SysTree, usbAddress } from './sys-tree.js';
 
 const BLOCK = '/sys/class/block';

@@ -4,7 +4,7 @@ import type {
   ResourcesGpuCardDrm,
   ResourcesGpuCardMdev,
   ResourcesGpuCardNvidia,
-} from '@incus/api/resources.js';
+} from '@incus/api/host/resources.js';
 import { run } from '../process.js';
 import type { DeviceNames } from './device-names.js';
 import { deviceIds, PCI_DEVICES } from './pci.js';

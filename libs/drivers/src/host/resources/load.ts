@@ -1,4 +1,4 @@
-import type { ResourcesLoad } from '@incus/api/resources.js';
+import type { ResourcesLoad } from '@incus/api/host/resources.js';
 import type { SysTree } from './sys-tree.js';
 
 export async function readLoad(tree: SysTree): Promise<ResourcesLoad> {

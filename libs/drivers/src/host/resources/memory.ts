@@ -1,4 +1,4 @@
-import type { ResourcesMemory, ResourcesMemoryNode } from '@incus/api/resources.js';
+import type { ResourcesMemory, ResourcesMemoryNode } from '@incus/api/host/resources.js';
 import { present, type SysTree } from './sys-tree.js';
 
 const BLOCKS = '/sys/devices/system/memory';

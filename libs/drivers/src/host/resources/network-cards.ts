@@ -4,7 +4,7 @@ import type {
   ResourcesNetworkCardPort,
   ResourcesNetworkCardPortInfiniband,
   ResourcesNetworkCardVdpa,
-} from '@incus/api/resources.js';
+} from '@incus/api/host/resources.js';
 import type { DeviceNames } from './device-names.js';
 import { askEthtool, duplexName, type EthtoolPort, portType, supportedModes, supportedPorts, transceiverType } from './ethtool.js';
 import { type FoundDevice, physicalFunction, readSriov, withVirtualFunctions } from './sriov.js';

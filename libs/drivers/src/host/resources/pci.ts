@@ -1,5 +1,5 @@
 import { basename } from 'node:path';
-import type { ResourcesPci, ResourcesPciDevice, ResourcesPciVpd } from '@incus/api/resources.js';
+import type { ResourcesPci, ResourcesPciDevice, ResourcesPciVpd } from '@incus/api/host/resources.js';
 import type { DeviceNames } from './device-names.js';
 import { driverOf, nonEmpty, numaNode, present, type SysTree } from './sys-tree.js';
 

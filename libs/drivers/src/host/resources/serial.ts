@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import type { ResourcesSerial, ResourcesSerialDevice } from '@incus/api/resources.js';
+import type { ResourcesSerial, ResourcesSerialDevice } from '@incus/api/host/resources.js';
 import type { DeviceNames } from './device-names.js';
 import type { SysTree } from './sys-tree.js';
 

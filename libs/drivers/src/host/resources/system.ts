@@ -1,4 +1,4 @@
-import type { ResourcesSystem } from '@incus/api/resources.js';
+import type { ResourcesSystem } from '@incus/api/host/resources.js';
 import { run } from '../process.js';
 import type { SysTree } from './sys-tree.js';
 

@@ -1,4 +1,4 @@
-import type { ResourcesUsb, ResourcesUsbDevice, ResourcesUsbDeviceInterface } from '@incus/api/resources.js';
+import type { ResourcesUsb, ResourcesUsbDevice, ResourcesUsbDeviceInterface } from '@incus/api/host/resources.js';
 import type { DeviceNames } from './device-names.js';
 import { driverOf, type SysTree } from './sys-tree.js';
 

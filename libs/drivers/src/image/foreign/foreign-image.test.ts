@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { converted, DISK_BYTES, FORMATS, packOva, rawDisk } from '../../../../../test/fixtures/images/foreign-disks.js';
-import { fileDisk } from '../../storage/disk-file.js';
+import { fileDisk } from '../../disk/disk-file.js';
 import { unpackImage } from '../archive.js';
 import { writeDisk } from '../disk-image.js';
 import { readImageMetadata } from '../image-metadata.js';

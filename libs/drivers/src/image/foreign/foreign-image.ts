@@ -1,7 +1,7 @@
 /** Makes a split VM image, as every Incus server knows it, of a foreign disk. */
 import { mkdir, open, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { architectureName, architectureOfNode } from '@incus/api/architecture.js';
+import { architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
 import { invalid } from '@incus/base/fault.js';
 import type { CheckedDisk } from '../disk-check.js';
 import { readDiskHead, writeQcow2 } from '../disk-image.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Fault } from '@incus/base/fault.js';
 import type { ExecRequest, InstanceSpec } from '../driver.js';
-import { SftpClient } from '../sftp-client.js';
+import { SftpClient } from '../../sftp/sftp-client.js';
 import { FakeDriver } from './fake.driver.js';
 
 const spec = (name: string): InstanceSpec => ({

@@ -1,7 +1,7 @@
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { PassThrough, type Duplex } from 'node:stream';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import type { InstanceState } from '@incus/api/instance-state.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type {
   ConsoleSession,
   DriverEvents,
@@ -22,10 +22,10 @@ import type {
   Measuring,
   StopTarget,
 } from '../driver.js';
-import { duplexPair } from './duplex-pair.js';
+import { duplexPair } from '../../sftp/duplex-pair.js';
 import { runCommand } from './fake-commands.js';
-import { MemoryTree } from './memory-tree.js';
-import { MemorySftpServer } from './sftp-server.js';
+import { MemoryTree } from '../../sftp/memory-tree.js';
+import { MemorySftpServer } from '../../sftp/sftp-server.js';
 import { StandIns } from './stand-ins.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;

@@ -1,4 +1,4 @@
-import { parseCpuLimit } from '@incus/api/instance-limits.js';
+import { parseCpuLimit } from '@incus/api/instances/instance-limits.js';
 
 /**
  * The CPUs an instance gets for its `limits.cpu`: the set it names, or as many as it counts, the least given away ones

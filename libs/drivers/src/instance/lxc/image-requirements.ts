@@ -1,4 +1,4 @@
-import { isFalse, isTrue } from '@incus/api/go-text.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 import type { InstanceSpec } from '../driver.js';

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { rawRules } from '../../host/apparmor.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 import type { IdRange, InstanceSpec, MountSpec, NicSpec, RoutedAddresses } from '../driver.js';

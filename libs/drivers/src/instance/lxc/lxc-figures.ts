@@ -1,6 +1,6 @@
 import { readFile, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/cgroup.js';
 import { type MountEntry, parseMountinfo } from '../../host/mount.js';
 import type { InstanceFigures, MeasuredInstance, NetworkFigures } from '../driver.js';

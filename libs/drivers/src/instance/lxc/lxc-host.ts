@@ -1,6 +1,6 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
 import { lackOfApparmor } from '../../host/apparmor.js';
 import { ifInstalled, ifPresent } from '../../host/if-present.js';

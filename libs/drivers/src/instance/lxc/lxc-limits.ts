@@ -1,5 +1,5 @@
-import { parseCpuShare, parseMemoryLimit, parseProcessesLimit, parseSwapLimit } from '@incus/api/instance-limits.js';
-import { parseByteSize } from '@incus/api/units.js';
+import { parseCpuShare, parseMemoryLimit, parseProcessesLimit, parseSwapLimit } from '@incus/api/instances/instance-limits.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 

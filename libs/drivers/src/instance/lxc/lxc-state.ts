@@ -1,5 +1,5 @@
-import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instance-state.js';
-import { parseNumberRanges } from '@incus/api/instance-limits.js';
+import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
+import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/cgroup.js';
 import type { NicSpec } from '../driver.js';
 import type { AgentInterface } from './sidecar-agent.js';

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { InstanceState } from '@incus/api/instance-state.js';
-import { kernelLimits, parseNumberRanges } from '@incus/api/instance-limits.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { kernelLimits, parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import {

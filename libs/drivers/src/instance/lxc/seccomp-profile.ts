@@ -1,4 +1,4 @@
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 type Config = Readonly<Record<string, string>>;
 
 /** What no container may call: loading kernels and modules, opening files around mount namespaces. */

@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { runOk } from '../../host/process.js';
-import { linkAttribute } from '../../network/link-files.js';
+import { linkAttribute } from '../../network/links/link-files.js';
 import type { NicSpec } from '../driver.js';
 import { routeLine } from './host-routes.js';
 import { familyOf, routedLines } from './routed-addresses.js';

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { conflict, type Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
 import type { NicSpec } from '../driver.js';
 import { LINGER_MS, POLL_MS } from './host-names.js';

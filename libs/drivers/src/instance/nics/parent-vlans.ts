@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ipBatch } from '../../host/ip.js';
-import { linkAttribute, unlessMissing } from '../../network/link-files.js';
-import { createVlan, requireSameVlan, type VlanLink } from '../../network/vlan-links.js';
+import { linkAttribute, unlessMissing } from '../../network/links/link-files.js';
+import { createVlan, requireSameVlan, type VlanLink } from '../../network/links/vlan-links.js';
 
 /** Stands with the interface in the kernel, so that it is gone with it. */
 const MARK = 'made-for-instances';

@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
-import { contains, networkOf, parseCidr, parseIp } from '../../network/ip-address.js';
+import { contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
 import type { NicSpec, RoutedAddresses } from '../driver.js';
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);

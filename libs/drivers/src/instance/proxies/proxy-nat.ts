@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
-import { type PortRange, portRangeText } from '@incus/api/port-range.js';
+import { type PortRange, portRangeText } from '@incus/api/values/port-range.js';
 import { ipBatch } from '../../host/ip.js';
 import { applyNft } from '../../host/nft.js';
 import { readSysctl } from '../../host/sysctl.js';
-import { parseIp } from '../../network/ip-address.js';
-import { chain, dropChains, NFT_TABLE } from '../../network/nft-network.js';
+import { parseIp } from '../../network/addresses/ip-address.js';
+import { chain, dropChains, NFT_TABLE } from '../../network/firewall/nft-network.js';
 import type { NatProxy } from './proxy.js';
-import { canonicalValue } from '../../network/canonical-values.js';
+import { canonicalValue } from '../../network/addresses/canonical-values.js';
 
 /** Runs of consecutive ports, in the order given. */
 function rangesOf(ports: readonly number[]): PortRange[] {

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import type { InstanceState } from '@incus/api/instance-state.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { Fault } from '@incus/base/fault.js';
 import type { ExecRequest, ExecSession, GuestEvent, GuestServing, InstanceFigures, InstanceSpec } from '../driver.js';
 

@@ -1,5 +1,5 @@
 /** What this host has and lacks for VMs, for `incus admin doctor` and `lxd-to-incus`. */
-import type { HostCheck } from '@incus/api/doctor.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { findProgram } from '../../host/find-program.js';
 import { apparmorOutcome, ok, type Outcome, probePrograms, type Probes, runProbes, warning } from '../../host/host-check.js';
 import { probeKvm } from '../../host/kvm-check.js';
@@ -7,21 +7,21 @@ import { hasModule, moduleAdvice, probeModules } from '../../host/module-check.j
 import { installAdvice } from '../../host/packages.js';
 import { findAgent } from './agent/agent-folder.js';
 import { hasKernelVsock } from './agent/vsock.js';
-import { hasPlatformKey } from './firmware.js';
-import { findBios, firmwareBuilds, firmwarePackage } from './firmware-builds.js';
-import { lackOfConfinement } from './machine-confinement.js';
-import { DISC_PROGRAMS } from './made-discs.js';
-import { lookAtQemu, type QemuHost, qemuOutcome } from './qemu-host.js';
-import { findVirtiofsd } from './shared-folders.js';
+import { hasPlatformKey } from './firmware/firmware.js';
+import { findBios, firmwareBuilds, firmwarePackage } from './firmware/firmware-builds.js';
+import { lackOfConfinement } from './host/vm-confinement.js';
+import { DISC_PROGRAMS } from './devices/generated-isos.js';
+import { lookAtQemu, type QemuHost, qemuOutcome } from './host/qemu-host.js';
+import { findVirtiofsd } from './devices/shared-directories.js';
 
-export interface MachineChecks {
+export interface VmChecks {
   /** Of the VMs that can run here. */
   readonly architecture: string;
   readonly checks: readonly HostCheck[];
 }
 
 /** @param agentPath The value of `INCUS_AGENT_PATH`. */
-export async function checkMachineHost(agentPath: string): Promise<MachineChecks> {
+export async function checkVmHost(agentPath: string): Promise<VmChecks> {
   const host = await lookAtQemu();
   const { architecture, program, version } = host;
   const checks = await runProbes('vms', {

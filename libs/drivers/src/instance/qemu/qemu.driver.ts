@@ -3,8 +3,8 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
-import { isTrueOrEmpty } from '@incus/api/go-text.js';
-import type { InstanceState } from '@incus/api/instance-state.js';
+import { isTrueOrEmpty } from '@incus/api/values/go-text.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { ifPresent, isPresent } from '../../host/if-present.js';
@@ -40,59 +40,59 @@ import type {
 import { boundDevice, pciSpecs } from '../host-device.js';
 import type { NbdAccess } from '../nbd.js';
 import { Proxies } from '../proxies/proxies.js';
-import { AgentLinks } from './agent-links.js';
-import { hostCpuOf, requireSameCpu } from './cpu-flags.js';
-import { cpusAtBoot, runningCpuOf } from './cpu-topology.js';
-import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './disk-mirror.js';
-import { lacksSecureBootKeys } from './firmware.js';
+import { AgentLinks } from './hotplug/agent-links.js';
+import { hostCpuOf, requireSameCpu } from './hardware/cpu-flags.js';
+import { cpusAtBoot, runningCpuOf } from './hardware/cpu-topology.js';
+import { bytesOfDisks, DiskMirrors, endMirrors, receiveDisks } from './migration/disk-mirror.js';
+import { lacksSecureBootKeys } from './firmware/firmware.js';
 import type { AgentDevices, GuestAgents } from './guest-agents.js';
-import { hardwareFor, hardwareToResume } from './guest-hardware.js';
-import { queuesFor, savedQueues } from './qemu-nics.js';
-import { checkImageRequirements } from './image-requirements.js';
-import { catchUpLimits, changeLimits, setFirstLimits } from './live-limits.js';
-import { KnownMachines, notRunning } from './known-machines.js';
-import { changeDisks, LiveMachine } from './live-machine.js';
-import { LiveDeadline } from './live-deadline.js';
-import { changeShares } from './live-shares.js';
-import { announceMachine, type ArrivingState, MEMORY, receiveState, sendState } from './live-transfer.js';
-import { endMachine } from './machine-end.js';
-import { changeHardware, lockMemory } from './machine-hardware.js';
-import { MachineHelpers } from './machine-helpers.js';
-import { memoryOf, presentMemory, requireEnoughMemory, unreleasedMemory } from './machine-memory.js';
-import { MachineNics } from './machine-nics.js';
+import { hardwareFor, hardwareToResume } from './hardware/guest-hardware.js';
+import { queuesFor, savedQueues } from './devices/qemu-nics.js';
+import { checkImageRequirements } from './process/image-requirements.js';
+import { catchUpLimits, changeLimits, setFirstLimits } from './hotplug/live-limits.js';
+import { KnownVms, notRunning } from './process/known-vms.js';
+import { changeDisks, Hotplug } from './hotplug/hotplug.js';
+import { LiveDeadline } from './migration/live-deadline.js';
+import { changeShares } from './hotplug/live-shares.js';
+import { announceVm, type ArrivingState, MEMORY, receiveState, sendState } from './migration/live-transfer.js';
+import { endVm } from './process/vm-end.js';
+import { changeHardware, lockMemory } from './hotplug/live-passthrough.js';
+import { HelperProcesses } from './host/helper-processes.js';
+import { memoryOf, presentMemory, requireEnoughMemory, unreleasedMemory } from './hardware/vm-memory.js';
+import { VmNics } from './hotplug/vm-nics.js';
 import {
   FIRST_DESCRIPTOR,
   filesOf,
-  prepareFolders,
+  prepareDirectories,
   type QemuPaths,
   readyWhileRunning,
   reasonIn,
-  type StartedMachine,
-  startMachine,
+  type StartedVm,
+  startVm,
   type StartParts,
-} from './machine-start.js';
-import { hostFigures } from './machine-figures.js';
-import { hostState, namedForHost, type SeenMachine } from './machine-state.js';
-import { keepArrivedTpm, serveTpm } from './machine-tpm.js';
-import { copyDisks, settleDisks } from './disk-switch.js';
-import { liveObstacle } from './live-obstacle.js';
-import { STANDING_STILL, statusOf, UNFINISHED } from './machine-status.js';
-import { dumpMemory } from './memory-dump.js';
-import { qemuNbdAccess } from './nbd/qemu-nbd-access.js';
+} from './process/vm-start.js';
+import { hostFigures } from './process/vm-metrics.js';
+import { hostState, namedForHost, type SeenVm } from './process/vm-state.js';
+import { keepArrivedTpm, serveTpm } from './devices/vm-tpm.js';
+import { copyDisks, settleDisks } from './block/disk-switch.js';
+import { liveObstacle } from './migration/live-obstacle.js';
+import { STANDING_STILL, statusOf, UNFINISHED } from './process/vm-status.js';
+import { dumpMemory } from './process/memory-dump.js';
+import { qemuNbdAccess } from './qemu-nbd-access.js';
 import { endSnapshot, isExported, refuseWhileExported } from './nbd/snapshot-server.js';
-import { nvramFile } from './nvram/nvram-file.js';
-import { PassedFunctions } from './passed-functions.js';
-import { type CommandLine, missesWritesToModules, SOCKETS } from './qemu-config.js';
-import { lookAtQemu, type QemuHost } from './qemu-host.js';
-import { OperatorStages } from './raw-commands.js';
-import { RunningMachine } from './running-machine.js';
-import { cancelTransfer, openState, receiveMemory, type StateFile, writeThen } from './saved-state.js';
-import { takeScreenshot } from './screenshot.js';
-import { serveConfig, serveFolders } from './shared-folders.js';
-import { checkSavedSettings, noteSettings, refusePendingChanges } from './start-settings.js';
+import { nvramFile } from './firmware/nvram/nvram-file.js';
+import { PciPassthrough } from './devices/pci-passthrough.js';
+import { type CommandLine, missesWritesToModules, SOCKETS } from './command-line/qemu-config.js';
+import { lookAtQemu, type QemuHost } from './host/qemu-host.js';
+import { OperatorStages } from './command-line/raw-commands.js';
+import { RunningVm } from './process/running-vm.js';
+import { cancelTransfer, openState, receiveMemory, type StateFile, writeThen } from './migration/saved-state.js';
+import { takeScreenshot } from './process/screenshot.js';
+import { serveConfig, serveDirectories } from './devices/shared-directories.js';
+import { checkSavedSettings, noteSettings, refusePendingChanges } from './process/start-settings.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
 import type { GuestWatching } from '../guest-watching.js';
-import { refuseWrappedDisks } from './wrapped-disks.js';
+import { refuseWrappedDisks } from './devices/wrapped-disks.js';
 
 type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
@@ -117,7 +117,7 @@ export class QemuDriver
   readonly nbd: NbdAccess;
   private host: QemuHost | undefined;
   private events: DriverEvents | undefined;
-  private readonly machines: KnownMachines;
+  private readonly machines: KnownVms;
   private readonly proxies: Proxies;
   private readonly links: AgentLinks;
 
@@ -133,7 +133,7 @@ export class QemuDriver
     this.links = new AgentLinks(paths, agents);
     // Those of virtual machines are rules: there is no process to wait for.
     this.proxies = new Proxies(paths, () => Promise.resolve());
-    this.machines = new KnownMachines(paths, {
+    this.machines = new KnownVms(paths, {
       reset: (ref) => this.agents?.disconnect(ref),
       failing: (ref, isFailing) => this.events?.failing?.(ref, isFailing),
       problem: (ref, problem) => this.events?.problem?.(ref, problem),
@@ -177,7 +177,7 @@ export class QemuDriver
   async saveState(spec: InstanceSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
     const machine = await this.machines.require(spec);
     await this.savable(machine, spec, () => writeThen(machine.monitor, spec, { path, signal, next: record }));
-    await endMachine(machine);
+    await endVm(machine);
   }
 
   async copyState(spec: InstanceSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
@@ -208,7 +208,7 @@ export class QemuDriver
     const mirrors = new DiskMirrors(monitor, machine.process.pid);
     try {
       const connection = await deadline.connect(MEMORY);
-      await announceMachine(monitor, connection, disks);
+      await announceVm(monitor, connection, disks);
       await deadline.limit('disk', await bytesOfDisks(spec, disks), () =>
         mirrors.begin(spec, deadline.connect, { disks, signal, onProgress }),
       );
@@ -241,15 +241,15 @@ export class QemuDriver
     machine.needsNewProcess = true;
   }
 
-  async endHere(ref: Ref): Promise<void> {
+  async endLocally(ref: Ref): Promise<void> {
     const machine = await this.machines.find(ref);
     if (machine === undefined) return;
     machine.isSilent = true;
-    await endMachine(machine);
+    await endVm(machine);
     await this.release(ref);
   }
 
-  async goOnHere(spec: InstanceSpec): Promise<InstanceHandle | undefined> {
+  async resumeLocally(spec: InstanceSpec): Promise<InstanceHandle | undefined> {
     const machine = await this.machines.find(spec);
     if (machine === undefined) return undefined;
     if (!machine.takeArrival()) {
@@ -284,7 +284,7 @@ export class QemuDriver
     const file = saved !== undefined && 'path' in saved ? saved : undefined;
     const changedLimits = checkSavedSettings(file?.settings ?? {}, spec);
     try {
-      await prepareFolders(this.paths, spec);
+      await prepareDirectories(this.paths, spec);
       const { folder } = filesOf(this.paths, spec.key);
       await noteSettings(folder, spec);
       if (accept !== undefined) await writeFile(join(folder, MOVING), '');
@@ -308,8 +308,8 @@ export class QemuDriver
         machine.hasArrived();
         return { pid: process.pid };
       }
-      for (const usb of spec.usbs ?? []) await new LiveMachine(machine.monitor, false).addUsb(usb);
-      for (const nic of spec.nics) if (nic.isDisconnected === true) await new LiveMachine(machine.monitor, false).setLink(nic);
+      for (const usb of spec.usbs ?? []) await new Hotplug(machine.monitor, false).addUsb(usb);
+      for (const nic of spec.nics) if (nic.isDisconnected === true) await new Hotplug(machine.monitor, false).setLink(nic);
       if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
       await catchUpLimits(machine.monitor, spec, host, changedLimits);
       await stages.run('pre-start', machine.monitor, argv);
@@ -331,7 +331,7 @@ export class QemuDriver
     spec: InstanceSpec,
     parts: Pick<StartParts, 'host' | 'layout' | 'changed'>,
     isArriving = false,
-  ): Promise<StartedMachine & { readonly agent: AgentDevices | undefined }> {
+  ): Promise<StartedVm & { readonly agent: AgentDevices | undefined }> {
     const helpers = this.helpersOf(spec);
     const { host, layout } = parts;
     const hardware = layout === undefined ? hardwareFor(spec, host) : hardwareToResume(layout.hardware, host);
@@ -350,13 +350,13 @@ export class QemuDriver
     try {
       const agent = await preparing;
       const functions = await this.functionsOf(spec).take(pciSpecs(spec));
-      const shares = await serveFolders(helpers, spec.mounts);
+      const shares = await serveDirectories(helpers, spec.mounts);
       const configSocket = agent === undefined || layout !== undefined ? undefined : await serveConfig(helpers, spec, agent.folder);
       tpmSocket = await serveTpm(helpers, spec, { runFolder: filesOf(this.paths, spec.key).folder, isArriving });
       const tpm = tpmSocket === undefined ? undefined : { device: spec.tpms?.[0] ?? '', descriptor: FIRST_DESCRIPTOR + descriptors.length };
       const given = [...descriptors, ...(tpmSocket === undefined ? [] : [descriptorOf(tpmSocket)])];
       const made = { hardware, agent, configSocket, nics, functions, shares, tpm, descriptors: given };
-      return { ...(await startMachine(this.paths, spec, { ...parts, ...made })), agent };
+      return { ...(await startVm(this.paths, spec, { ...parts, ...made })), agent };
     } finally {
       tpmSocket?.destroy();
       for (const descriptor of descriptors) closeSync(descriptor);
@@ -366,7 +366,7 @@ export class QemuDriver
   async recover(ref: Ref): Promise<InstanceHandle | undefined> {
     const machine = await this.machines.findAgain(ref);
     if (machine === undefined) return undefined;
-    if (!(machine instanceof RunningMachine)) return { pid: machine.pid, isUnresponsive: true };
+    if (!(machine instanceof RunningVm)) return { pid: machine.pid, isUnresponsive: true };
     machine.id = ref.id;
     await endSnapshot(machine.monitor, filesOf(this.paths, ref.key).folder);
     const status = await statusOf(machine);
@@ -381,7 +381,7 @@ export class QemuDriver
     }
     // Its daemon died while it started: the guest has not run a single instruction.
     machine.isSilent = true;
-    await endMachine(machine);
+    await endVm(machine);
     return undefined;
   }
 
@@ -433,7 +433,7 @@ export class QemuDriver
 
   async announceDiskSize(ref: Ref, device: string, path: string): Promise<boolean> {
     const { monitor } = await this.machines.require(ref);
-    return !isExported(filesOf(this.paths, ref.key).folder) && new LiveMachine(monitor, false).announceSize(device, path);
+    return !isExported(filesOf(this.paths, ref.key).folder) && new Hotplug(monitor, false).announceSize(device, path);
   }
 
   async isFrozen(ref: Ref): Promise<boolean> {
@@ -454,7 +454,7 @@ export class QemuDriver
   async update(before: InstanceSpec, after: InstanceSpec): Promise<void> {
     const machine = await this.machines.require(after);
     const host = await this.usableHost(after);
-    const live = new LiveMachine(machine.monitor, host.hasVhostNet, after.config);
+    const live = new Hotplug(machine.monitor, host.hasVhostNet, after.config);
     // Some changes, such as those of firmware and boot order, take effect only then.
     machine.needsNewProcess = true;
     await Undo.run(async (undo) => {
@@ -552,7 +552,7 @@ export class QemuDriver
     return told ?? hostFigures(machine.monitor, await this.seen(machine, spec, handle));
   }
 
-  private async seen({ process }: RunningMachine, spec: InstanceSpec, handle: InstanceHandle): Promise<SeenMachine> {
+  private async seen({ process }: RunningVm, spec: InstanceSpec, handle: InstanceHandle): Promise<SeenVm> {
     const host = await this.usableHost(spec);
     return { spec, handle, startTicks: process.startTicks, memoryBytes: memoryOf(spec, host), bootedAtMs: host.bootedAtMs };
   }
@@ -562,16 +562,16 @@ export class QemuDriver
     return this.links.require(await this.machines.require(spec), spec);
   }
 
-  private nicsOf({ key }: Pick<Ref, 'key'>): MachineNics {
-    return new MachineNics(this.paths.runDir, key);
+  private nicsOf({ key }: Pick<Ref, 'key'>): VmNics {
+    return new VmNics(this.paths.runDir, key);
   }
 
-  private functionsOf({ key }: Pick<Ref, 'key'>): PassedFunctions {
-    return new PassedFunctions(this.paths.runDir, key);
+  private functionsOf({ key }: Pick<Ref, 'key'>): PciPassthrough {
+    return new PciPassthrough(this.paths.runDir, key);
   }
 
-  private helpersOf({ key }: Pick<Ref, 'key'>): MachineHelpers {
-    return new MachineHelpers(this.paths, key);
+  private helpersOf({ key }: Pick<Ref, 'key'>): HelperProcesses {
+    return new HelperProcesses(this.paths, key);
   }
 
   /** @throws Fault `invalid` with what is missing */
@@ -588,7 +588,7 @@ export class QemuDriver
    * Makes a running guest one that QEMU can save, for `work`. Where that fails the guest goes on.
    * @returns Lets it go on, or freezes it again if it was frozen.
    */
-  private async savable(machine: RunningMachine, spec: InstanceSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
+  private async savable(machine: RunningVm, spec: InstanceSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
     const { folder } = filesOf(this.paths, spec.key);
     refuseWhileExported(folder);
     await refusePendingChanges(folder, spec);
@@ -607,7 +607,7 @@ export class QemuDriver
     try {
       // The guest has a part in what follows, also one that was frozen.
       await machine.monitor.run('cont');
-      await new LiveMachine(machine.monitor, false).removeUnsavable();
+      await new Hotplug(machine.monitor, false).removeUnsavable();
       await work();
       return goOn;
     } catch (error) {

@@ -1,9 +1,9 @@
 import { invalid } from '@incus/base/fault.js';
-import { isTrue, listItems, quote } from '@incus/api/go-text.js';
-import { inRange, isBool, optional, type Check } from '@incus/api/value-checks.js';
-import { portCount, type PortRange } from '@incus/api/port-range.js';
-import { contains, type IpAddress, networkOf, parseCidr, parseIp } from '../ip-address.js';
-import { parsePorts, repeatedPort } from '../port-ranges.js';
+import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
+import { inRange, isBool, optional, type Check } from '@incus/api/values/value-checks.js';
+import { portCount, type PortRange } from '@incus/api/values/port-range.js';
+import { contains, type IpAddress, networkOf, parseCidr, parseIp } from '../addresses/ip-address.js';
+import { parsePorts, repeatedPort } from '../addresses/port-ranges.js';
 import type { OvnLoadBalancer } from './ovn-network.js';
 
 const seconds = inRange(0, 4294967295);

@@ -1,10 +1,10 @@
 import { Fault, faultFrom } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch } from '../../host/ip.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
-import type { ExternalInterface } from '../bridge-settings.js';
-import { assertUsable, inspect } from '../external-interfaces.js';
-import { createVlan } from '../vlan-links.js';
+import type { ExternalInterface } from '../config/bridge-settings.js';
+import { assertUsable, inspect } from '../bridge/external-interfaces.js';
+import { createVlan } from '../links/vlan-links.js';
 
 export interface ExternalLinks {
   /** The integration bridge. */

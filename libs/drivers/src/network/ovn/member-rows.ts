@@ -1,5 +1,5 @@
 import { referredRows } from '../../ovsdb/ovsdb-values.js';
-import type { ExternalInterface } from '../bridge-settings.js';
+import type { ExternalInterface } from '../config/bridge-settings.js';
 import type { NetworkSpec } from '../driver.js';
 import { presentPorts } from './network-ports.js';
 import { rowKey } from './northbound-rows.js';

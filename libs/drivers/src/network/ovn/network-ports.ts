@@ -1,7 +1,7 @@
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { referredRows } from '../../ovsdb/ovsdb-values.js';
-import { canonicalConfig } from '../canonical-values.js';
+import { canonicalConfig } from '../addresses/canonical-values.js';
 import type { NetworkSpec, NicReservation } from '../driver.js';
 import { portName } from './ovn-names.js';
 import type { AddressedPort, OvnPort } from './ovn-network.js';

@@ -1,6 +1,6 @@
 import type { OvsdbOperation } from '../../ovsdb/ovsdb-connection.js';
 import { ovsdbSet, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
-import { formatCidr, networkOf, parseCidr } from '../ip-address.js';
+import { formatCidr, networkOf, parseCidr } from '../addresses/ip-address.js';
 import { deletion, ROOT_TABLES, type RootTable, rowKey, type WantedRow, whereRow } from './northbound-rows.js';
 import { networkOfRow } from './ovn-names.js';
 import type { OwnRows } from './own-rows.js';

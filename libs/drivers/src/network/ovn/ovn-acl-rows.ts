@@ -1,12 +1,12 @@
-import { isTrue, listItems } from '@incus/api/go-text.js';
-import type { NetworkAclRule } from '@incus/api/network-acl.js';
-import { type AclDirection, subjectFamily } from '../acl-rules.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
+import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
+import { type AclDirection, subjectFamily } from '../firewall/acl-rules.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnAcl, OvnNetwork, OvnPort } from './ovn-network.js';
 import { nameServers, type OvnSubnet } from './ovn-addresses.js';
 import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-rows.js';
-import { formatCidr, networkOf, parseCidr, parseIp } from '../ip-address.js';
-import { canonicalValue } from '../canonical-values.js';
+import { formatCidr, networkOf, parseCidr, parseIp } from '../addresses/ip-address.js';
+import { canonicalValue } from '../addresses/canonical-values.js';
 import { addressSetRows } from './ovn-address-sets.js';
 
 /** Rules of the network itself come after those of access lists, and before what happens to the rest. */

@@ -1,4 +1,4 @@
-import { formatCidr, type IpAddress, parseIp } from '../ip-address.js';
+import { formatCidr, type IpAddress, parseIp } from '../addresses/ip-address.js';
 import { ovsdbSet } from '../../ovsdb/ovsdb-values.js';
 import { wantedRow, type WantedRow } from './northbound-rows.js';
 import type { OvnNames } from './ovn-names.js';

@@ -1,4 +1,4 @@
-import { isTrueOrEmpty, listItems } from '@incus/api/go-text.js';
+import { isTrueOrEmpty, listItems } from '@incus/api/values/go-text.js';
 import {
   formatCidr,
   formatIp,
@@ -9,7 +9,7 @@ import {
   type IpAddress,
   type IpFamily,
   type IpInterface,
-} from '../ip-address.js';
+} from '../addresses/ip-address.js';
 import type { OvnNetwork } from './ovn-network.js';
 
 /** A subnet of a network with the address of the router in it. */

@@ -1,16 +1,16 @@
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { joinHostPort } from '@incus/base/host-port.js';
-import type { NetworkLoadBalancerState } from '@incus/api/network-load-balancer.js';
-import { expandPorts, type PortRange } from '@incus/api/port-range.js';
+import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
+import { expandPorts, type PortRange } from '@incus/api/values/port-range.js';
 import { ovsdbMap, type OvsdbRow, setStrings } from '../../ovsdb/ovsdb-values.js';
-import { planForward } from '../forward-rules.js';
-import { formatIp, parseIp } from '../ip-address.js';
+import { planForward } from '../firewall/forward-rules.js';
+import { formatIp, parseIp } from '../addresses/ip-address.js';
 import type { OvnNames } from './ovn-names.js';
 import type { AddressedPort, OvnLoadBalancer, OvnNetwork } from './ovn-network.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
 import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-rows.js';
-import { parsePorts } from '../port-ranges.js';
-import { canonicalConfig, canonicalValue } from '../canonical-values.js';
+import { parsePorts } from '../addresses/port-ranges.js';
+import { canonicalConfig, canonicalValue } from '../addresses/canonical-values.js';
 
 /** Addresses that the router hands to instances: forwards to one, load balancers to several. */
 export const balancerRows = (network: OvnNetwork, names: OvnNames): WantedRow[] => [

@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import { readFile } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
-import { parseIp, sameIp } from '../ip-address.js';
+import { parseIp, sameIp } from '../addresses/ip-address.js';
 
 /** What a Geneve tunnel adds to each packet, by the family it goes through. */
 const TUNNEL_BYTES = { 4: 58, 6: 78 } as const;

@@ -1,6 +1,6 @@
-import { isFalse, isTrue } from '@incus/api/go-text.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { ovsdbMap, ovsdbSet } from '../../ovsdb/ovsdb-values.js';
-import { formatCidr, formatIp, parseCidr, type IpFamily, type IpInterface } from '../ip-address.js';
+import { formatCidr, formatIp, parseCidr, type IpFamily, type IpInterface } from '../addresses/ip-address.js';
 import { durationSeconds } from './ovn-durations.js';
 import {
   type OvnSubnet,

@@ -1,6 +1,6 @@
-import type { NetworkAclRule } from '@incus/api/network-acl.js';
+import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
-import type { NetworkForwardPort } from '@incus/api/network-forward.js';
+import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 
 /** An OVN network with all that decides how it looks in the northbound database. */
 export interface OvnNetwork {

@@ -1,5 +1,5 @@
 import { ovsdbSet } from '../../ovsdb/ovsdb-values.js';
-import { formatCidr, formatIp, networkOf, parseCidr, type IpInterface } from '../ip-address.js';
+import { formatCidr, formatIp, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork, OvnPeer } from './ovn-network.js';
 import { subnetsOf } from './ovn-addresses.js';

@@ -1,5 +1,5 @@
-import { isTrue } from '@incus/api/go-text.js';
-import { parseBitSize } from '@incus/api/units.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { parseBitSize } from '@incus/api/values/units.js';
 import { wantedRow, type WantedRow } from './northbound-rows.js';
 import type { OvnNames } from './ovn-names.js';
 import type { OvnPort } from './ovn-network.js';

@@ -1,6 +1,6 @@
-import { isTrue, listItems } from '@incus/api/go-text.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { ovsdbMap, type OvsdbRow, ovsdbSet, setStrings } from '../../ovsdb/ovsdb-values.js';
-import { formatIp, parseCidr, parseIp, reverseName, type IpAddress, type IpFamily } from '../ip-address.js';
+import { formatIp, parseCidr, parseIp, reverseName, type IpAddress, type IpFamily } from '../addresses/ip-address.js';
 import { groupRows } from './ovn-acl-rows.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';

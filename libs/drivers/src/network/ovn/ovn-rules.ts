@@ -1,12 +1,12 @@
 import { invalid } from '@incus/base/fault.js';
-import { isFalseOrEmpty, isTrue, isTrueOrEmpty, quote } from '@incus/api/go-text.js';
-import * as is from '@incus/api/value-checks.js';
-import type { Check } from '@incus/api/value-checks.js';
-import { formatIp, sameIp } from '../ip-address.js';
-import { externalInterfaces } from '../network-rules.js';
-import { TUNNEL_RULES } from '../bridge-rules.js';
+import { isFalseOrEmpty, isTrue, isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
+import * as is from '@incus/api/values/value-checks.js';
+import type { Check } from '@incus/api/values/value-checks.js';
+import { formatIp, sameIp } from '../addresses/ip-address.js';
+import { externalInterfaces } from '../config/network-rules.js';
+import { TUNNEL_RULES } from '../bridge/bridge-rules.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
-import { tunnelNames } from '../tunnels.js';
+import { tunnelNames } from '../config/tunnels.js';
 import { tunnelInterface } from './ovn-tunnels.js';
 import { durationSeconds } from './ovn-durations.js';
 

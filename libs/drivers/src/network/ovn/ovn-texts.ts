@@ -1,5 +1,5 @@
-import type { KeyTexts } from '@incus/api/key-text.js';
-import { BRIDGE_TEXTS } from '../bridge-texts.js';
+import type { KeyTexts } from '@incus/api/values/key-text.js';
+import { BRIDGE_TEXTS } from '../bridge/bridge-texts.js';
 
 const SHARED = [
   'bridge.external_interfaces',

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { conflict, Fault, faultFrom, messageOf } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { mapEntries, referredRows, setStrings } from '../../ovsdb/ovsdb-values.js';
 import type { NetworkSpec } from '../driver.js';
 import type { FailedPart } from '../partly-applied.js';

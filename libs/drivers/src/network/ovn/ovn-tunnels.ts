@@ -1,6 +1,6 @@
-import { listItems } from '@incus/api/go-text.js';
-import type { ExternalInterface } from '../bridge-settings.js';
-import { defaultDevice, tunnelNames, tunnelOf } from '../tunnels.js';
+import { listItems } from '@incus/api/values/go-text.js';
+import type { ExternalInterface } from '../config/bridge-settings.js';
+import { defaultDevice, tunnelNames, tunnelOf } from '../config/tunnels.js';
 
 type Config = Readonly<Record<string, string>>;
 

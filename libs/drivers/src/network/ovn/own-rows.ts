@@ -1,4 +1,4 @@
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault } from '@incus/base/fault.js';
 import { isSameLineage, lineageOf } from '@incus/base/lineage.js';
 import type { OvsdbOperation } from '../../ovsdb/ovsdb-connection.js';

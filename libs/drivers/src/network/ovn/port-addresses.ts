@@ -1,6 +1,6 @@
-import { listItems } from '@incus/api/go-text.js';
-import { eui64Address, formatIp, networkOf, nthAddress, parseCidr, parseIp } from '../ip-address.js';
-import { parseRange } from '../network-rules.js';
+import { listItems } from '@incus/api/values/go-text.js';
+import { eui64Address, formatIp, networkOf, nthAddress, parseCidr, parseIp } from '../addresses/ip-address.js';
+import { parseRange } from '../config/network-rules.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
 import type { OvnNetwork } from './ovn-network.js';
 

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { macOfPattern } from '@incus/api/mac-pattern.js';
+import { macOfPattern } from '@incus/api/values/mac-pattern.js';
 
 /** MAC address of a network's router. @param seed The same on all members, and different in other clusters. */
 export function routerMac(seed: string, network: number, config: Readonly<Record<string, string>>, pattern?: string): string {

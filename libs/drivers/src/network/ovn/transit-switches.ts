@@ -1,9 +1,9 @@
 import { randomInt } from 'node:crypto';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { quote } from '@incus/api/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { OvsdbConflict, type OvsdbConnection, type OvsdbRemote, whereIs, withOvsdb } from '../../ovsdb/ovsdb-connection.js';
 import { mapEntries, ovsdbMap, ovsdbSet, type OvsdbRow, referredRows } from '../../ovsdb/ovsdb-values.js';
-import { formatIp, networkOf, parseCidr } from '../ip-address.js';
+import { formatIp, networkOf, parseCidr } from '../addresses/ip-address.js';
 import type { OvnTransit } from './ovn-network.js';
 
 /** This deployment's place on a transit switch. */

@@ -4,8 +4,8 @@ import { ipBatch } from '../../host/ip.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
 import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
-import { interfaceState } from '../interface-state.js';
-import { parentInterface } from '../parent.driver.js';
+import { interfaceState } from '../links/interface-state.js';
+import { parentInterface } from '../parent/parent.driver.js';
 import type { OvnUplink } from './ovn-network.js';
 
 /** A bridge of Open vSwitch for each uplink, joined to it by a pair of interfaces. */

@@ -1,10 +1,10 @@
 import { existsSync, statSync } from 'node:fs';
 import { rm, rmdir, stat, statfs, truncate } from 'node:fs/promises';
 import { dirname, isAbsolute, normalize } from 'node:path';
-import { parseByteSize } from '@incus/api/units.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../../host/if-present.js';
 import { mountPointsBelow, unmountBelow } from '../../host/mount.js';
 import { run, runOk } from '../programs.js';

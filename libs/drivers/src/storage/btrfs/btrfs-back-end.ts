@@ -1,8 +1,8 @@
 import { chmodSync } from 'node:fs';
 import { readdir, rmdir, statfs } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
-import { parseByteSize } from '@incus/api/units.js';
-import { anything, isSize, optional } from '@incus/api/value-checks.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { anything, isSize, optional } from '@incus/api/values/value-checks.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolResources, PoolSpec } from '../driver.js';
 import { hasLoopFile, isOnLoopFile, requireBlankLoopFile, sourceOf } from '../loop-file.js';

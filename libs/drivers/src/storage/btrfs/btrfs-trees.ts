@@ -2,7 +2,7 @@ import { chmodSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { CopySource, PoolSpec } from '../driver.js';
-import { fileDisk } from '../disk-file.js';
+import { fileDisk } from '../../disk/disk-file.js';
 import { type Copier, copyVolume } from '../tree-copy.js';
 import { foreignEntry, refuseForeign, requireNoMounts } from '../foreign-objects.js';
 import type { ForeignObject, Trees } from '../trees.js';

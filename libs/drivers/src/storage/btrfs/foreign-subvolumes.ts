@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { commandLine } from '../foreign-objects.js';
 import type { ForeignObject } from '../trees.js';
 import { FOLDERS, FORMER } from '../volume-layout.js';
-import { DISK_FILE } from '../disk-file.js';
+import { DISK_FILE } from '../../disk/disk-file.js';
 import { isSubvolume, nestedSubvolumes } from './subvolumes.js';
 
 export const foreignSubvolume = (path: string): ForeignObject => ({

@@ -26,7 +26,7 @@ import type {
 import { checkChange, checkPoolRemoval, requireNoMounts, requireNoVolumes } from '../foreign-objects.js';
 import { type OnProblem, reporting, runIfInstalled } from '../programs.js';
 import { ImageCache } from '../image-cache.js';
-import { fileDisk } from '../disk-file.js';
+import { fileDisk } from '../../disk/disk-file.js';
 import { copyVolume, TreeCopier } from '../tree-copy.js';
 import { removeTree, Trash } from '../tree-removal.js';
 import { moveIfNeeded, TreeSnapshots } from '../tree-snapshots.js';

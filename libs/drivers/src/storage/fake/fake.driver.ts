@@ -7,8 +7,8 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { ifPresent } from '../../host/if-present.js';
 import { readImageMetadata } from '../../image/image-metadata.js';
-import { MemoryTree } from '../../instance/fake/memory-tree.js';
-import { MemorySftpServer } from '../../instance/fake/sftp-server.js';
+import { MemoryTree } from '../../sftp/memory-tree.js';
+import { MemorySftpServer } from '../../sftp/sftp-server.js';
 import type {
   CopySource,
   Fill,
@@ -25,7 +25,7 @@ import type {
 } from '../driver.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferableVolumes, type TransferType } from '../transport/volume-transfer.js';
-import { fileDisk } from '../disk-file.js';
+import { fileDisk } from '../../disk/disk-file.js';
 import { fitContent, makeEmptyContent } from '../volume-content.js';
 import { DIR_POOL_RULES, isSharedPool, sizeOf, validatePoolConfig, validateVolumeConfig } from '../volume-config.js';
 

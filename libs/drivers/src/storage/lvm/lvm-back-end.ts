@@ -1,9 +1,9 @@
 import { lstatSync, rmSync } from 'node:fs';
 import { rmdir, truncate } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
-import { isFalse, isTrue, quote } from '@incus/api/go-text.js';
-import { parseByteSize } from '@incus/api/units.js';
-import { anything, isBool, isSize, isUint32, optional } from '@incus/api/value-checks.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { anything, isBool, isSize, isUint32, optional } from '@incus/api/values/value-checks.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';

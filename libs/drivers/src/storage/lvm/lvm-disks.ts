@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { bytesOf } from '../../host/block-device.js';
 import { runOk } from '../programs.js';
 import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
-import { copyDisk } from '../disk-content.js';
+import { copyDisk } from '../../disk/disk-content.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
 import type { VolumeSpec } from '../driver.js';
 import { inSnapshots, storedAt } from '../volume-layout.js';

@@ -1,5 +1,5 @@
 import { join, relative } from 'node:path';
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';
 import { disksOf, FOLDERS, FORMER, STAGING, storedAt } from '../volume-layout.js';
 import { DISK, hasOtherOwner, HOLDS_FILES, isThin, type LogicalVolume, ownerOf, pathOfName, thinPoolOf } from './logical-volumes.js';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Transform } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { copyDisk } from '../disk-content.js';
-import { fileDisk } from '../disk-file.js';
+import { copyDisk } from '../../disk/disk-content.js';
+import { fileDisk } from '../../disk/disk-file.js';
 import { receiveDisk, sendDisk } from './disk-transfer.js';
 import type { TransferType } from './volume-transfer.js';
 

@@ -16,7 +16,7 @@ import {
   stagingPath,
   volumePath,
 } from '../volume-layout.js';
-import { DISK_FILE, type VolumeDisk } from '../disk-file.js';
+import { DISK_FILE, type VolumeDisk } from '../../disk/disk-file.js';
 import { fitContent } from '../volume-content.js';
 import { receiveDisk, sendDisk } from './disk-transfer.js';
 import { receiveByRsync, sendByRsync } from './rsync.js';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { diskBytesIn } from '../disk-file.js';
+import { diskBytesIn } from '../../disk/disk-file.js';
 import type { VolumeSpec } from '../driver.js';
 import { checkLayout } from '../layout-check.js';
 import { makePlace, removePlace } from '../mounted-places.js';

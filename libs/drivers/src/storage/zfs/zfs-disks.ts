@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { copyDisk } from '../disk-content.js';
-import { DEVICE_LINK } from '../disk-file.js';
+import { copyDisk } from '../../disk/disk-content.js';
+import { DEVICE_LINK } from '../../disk/disk-file.js';
 import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
 import { diskAt, type DiskTrees } from '../disk-trees.js';
 import type { VolumeSpec } from '../driver.js';

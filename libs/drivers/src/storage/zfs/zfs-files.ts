@@ -1,4 +1,4 @@
-import { isTrue } from '@incus/api/go-text.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { bytesOf } from '../../host/block-device.js';
 import { runOk } from '../programs.js';
 import type { VolumeSpec } from '../driver.js';

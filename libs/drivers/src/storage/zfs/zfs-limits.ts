@@ -1,5 +1,5 @@
-import { isTrue } from '@incus/api/go-text.js';
-import { parseByteSize } from '@incus/api/units.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { run } from '../programs.js';
 import type { PoolSpec, VolumeSpec } from '../driver.js';

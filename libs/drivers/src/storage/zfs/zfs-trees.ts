@@ -1,8 +1,8 @@
 import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isFalse } from '@incus/api/go-text.js';
-import { parseByteSize } from '@incus/api/units.js';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { mountFileSystem } from '../../host/mount.js';

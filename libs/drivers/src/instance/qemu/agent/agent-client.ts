@@ -4,8 +4,8 @@ import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
 import type { z } from 'zod';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { decode } from '@incus/api/decode.js';
-import { struct, text } from '@incus/api/go-json.schema.js';
+import { decode } from '@incus/api/values/decode.js';
+import { struct, text } from '@incus/api/values/go-json.schema.js';
 import { AgentConnections, agentIsOffline, noAnswer } from './agent-connections.js';
 import type { AgentIdentity } from './agent-identity.js';
 

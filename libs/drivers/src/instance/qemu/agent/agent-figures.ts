@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { integer, list, mapOf, type Shape, struct, structOrNull, text } from '@incus/api/go-json.schema.js';
-import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instance-state.js';
+import { integer, list, mapOf, type Shape, struct, structOrNull, text } from '@incus/api/values/go-json.schema.js';
+import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
 import type { InstanceFigures } from '../../driver.js';
 
 const number: z.ZodType<number> = z

@@ -1,15 +1,15 @@
 import { lstat, mkdir, rm, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isTrue, isTrueOrEmpty } from '@incus/api/go-text.js';
-import { isWindows } from '@incus/api/vm-hardware.js';
+import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
+import { isWindows } from '@incus/api/instances/vm-hardware.js';
 import { ifPresent, isPresent } from '../../../host/if-present.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { NOBODY } from '../../../host/process.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
 import { installAgent, isImportedGuest } from '../../../image/imported-guest.js';
 import type { InstanceSpec } from '../../driver.js';
-import { originOf } from '../guest-hardware.js';
-import { shareTag } from '../qemu-names.js';
+import { originOf } from '../hardware/guest-hardware.js';
+import { shareTag } from '../options/qemu-names.js';
 import type { AgentIdentity } from './agent-identity.js';
 import { INSTALL_SCRIPT, SERVICE, SETUP_SCRIPT, UDEV_RULE } from './guest-files.js';
 import { WINDOWS_INSTALL_SCRIPT, WINDOWS_SETUP_SCRIPT } from './windows-files.js';
@@ -36,7 +36,7 @@ export interface FolderContent {
  * Writes the folder `config` of an instance's volume, which the guest gets to see: the agent, certificates, and what the agent does
  * when it starts. `files`, with the output of templates, is written by others.
  */
-export async function writeAgentFolder(spec: InstanceSpec, content: FolderContent): Promise<string> {
+export async function writeAgentDirectory(spec: InstanceSpec, content: FolderContent): Promise<string> {
   const source = await findAgent(content.agentPath, spec);
   const program = programOf(spec);
   const folder = join(spec.volumePath, 'config');

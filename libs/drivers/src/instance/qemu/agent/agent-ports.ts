@@ -1,4 +1,4 @@
-import type { QmpClient } from '../qmp-client.js';
+import type { QmpClient } from '../monitor/qmp-client.js';
 
 /** A serial port on which an agent reports its status, and the ring buffer that keeps its last words. */
 interface AgentPort {

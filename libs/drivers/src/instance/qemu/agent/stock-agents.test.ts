@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
 import type { ExecRequest, InstanceSpec } from '../../driver.js';
-import { filesOf, whyNoAgent, writeAgentFolder } from './agent-folder.js';
+import { filesOf, whyNoAgent, writeAgentDirectory } from './agent-folder.js';
 import { type AgentIdentity, type CertificateMaker, readOrMakeIdentity } from './agent-identity.js';
 import { FakeAgent } from './fake-agent.js';
 import { StockAgents } from './stock-agents.js';
@@ -182,7 +182,7 @@ test('programs in a guest lose the guest API while it runs, also for the agent t
   const without = { ...spec, config: { 'security.guestapi': 'false' } };
   await agents.followGuestApi(without, true);
   expect(guest.connection).toBeUndefined();
-  const path = await writeAgentFolder(spec, { identity, hostPort: 8443, agentPath: folder });
+  const path = await writeAgentDirectory(spec, { identity, hostPort: 8443, agentPath: folder });
   const expected = { cid: 2, port: 8443, certificate: identity.host.certificate, dev_incus: false };
   const written = (): unknown => JSON.parse(readFileSync(join(path, 'agent.conf'), 'utf8'));
   await agents.followGuestApi(without, true);
@@ -230,18 +230,18 @@ test('the folder has what the agent and its scripts look for', async () => {
 
 test('the agent is copied when it has changed, and missed when there is none', async () => {
   const content = { identity, hostPort: 8443, agentPath: folder };
-  const path = await writeAgentFolder(spec, content);
+  const path = await writeAgentDirectory(spec, content);
   expect(await whyNoAgent(spec)).toContain('incus-agent');
   writeFileSync(join(folder, 'incus-agent.linux.x86_64'), 'program');
-  await writeAgentFolder(spec, content);
+  await writeAgentDirectory(spec, content);
   expect(await whyNoAgent(spec)).toContain('Wait until the guest has booted');
   const copy = join(path, 'incus-agent');
   const { ino, mode } = statSync(copy);
   expect(mode & 0o777).toBe(0o700);
-  await writeAgentFolder(spec, content);
+  await writeAgentDirectory(spec, content);
   expect(statSync(copy).ino).toBe(ino);
   writeFileSync(join(folder, 'incus-agent.linux.x86_64'), 'newer program');
-  await writeAgentFolder(spec, content);
+  await writeAgentDirectory(spec, content);
   expect(readFileSync(copy, 'utf8')).toBe('newer program');
 });
 

@@ -12,7 +12,7 @@ import { AgentClient } from './agent-client.js';
 import { agentIsOffline } from './agent-connections.js';
 import { execThrough } from './agent-exec.js';
 import { figuresOf, FiguresSchema, type GuestState, StateSchema } from './agent-figures.js';
-import { whyNoAgent, writeAgentFolder, writeConnection, writeMounts } from './agent-folder.js';
+import { whyNoAgent, writeAgentDirectory, writeConnection, writeMounts } from './agent-folder.js';
 import { type AgentIdentity, type CertificateMaker, readIdentity, readOrMakeIdentity } from './agent-identity.js';
 import { takeGuests } from './guest-connections.js';
 import { AGENT_SOCKET, endVsock, hasKernelVsock, startVsock, type VsockPaths } from './vsock.js';
@@ -51,7 +51,7 @@ export class StockAgents implements GuestAgents {
       ConfinedTree.use(spec.volumePath, (volume) => readOrMakeIdentity(volume, this.makeCertificate, Date.now())),
       startVsock(this.paths, spec),
     ]);
-    const folder = await writeAgentFolder(spec, { identity, hostPort, agentPath: this.paths.agentPath });
+    const folder = await writeAgentDirectory(spec, { identity, hostPort, agentPath: this.paths.agentPath });
     return { ...devices, folder };
   }
 

@@ -1,7 +1,7 @@
-import type { StorageVolumeBitmap } from '@incus/api/bitmap.js';
-import { nodeAmong } from '../disk-switch.js';
-import { nodeName } from '../qemu-names.js';
-import type { QmpClient } from '../qmp-client.js';
+import type { StorageVolumeBitmap } from '@incus/api/instances/bitmap.js';
+import { nodeAmong } from '../block/disk-switch.js';
+import { nodeName } from '../options/qemu-names.js';
+import type { QmpClient } from '../monitor/qmp-client.js';
 
 export interface BlockNode {
   readonly 'node-name': string;

@@ -12,10 +12,10 @@ import { Undo } from '@incus/base/undo.js';
 import { runOk } from '../../../host/process.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
 import type { NbdExport, NbdServer } from '../../nbd.js';
-import { blockJobs } from '../block-jobs.js';
-import { closeFiles } from '../disk-switch.js';
-import { IO_THREAD_PREFIX, ioThreadId } from '../qemu-disks.js';
-import type { QmpClient } from '../qmp-client.js';
+import { blockJobs } from '../monitor/block-jobs.js';
+import { closeFiles } from '../block/disk-switch.js';
+import { IO_THREAD_PREFIX, ioThreadId } from '../devices/qemu-disks.js';
+import type { QmpClient } from '../monitor/qmp-client.js';
 import { bitmapsOf, type BlockNode, blockNodes, nodeOfDevice } from './block-nodes.js';
 import { startNbdServer } from './nbd-listener.js';
 

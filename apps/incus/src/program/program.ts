@@ -1,0 +1,213 @@
+import { saysNoMajority } from '@incus/api/cluster/majority.js';
+import { messageOf } from '@incus/base/fault.js';
+import type { Call, Command, LazyCommand } from '../cli/command.js';
+import { CommandFailure } from '../cli/command-failure.js';
+import { Cli } from '../cli/cli.js';
+import { firstRun } from '../cli/first-run.js';
+import type { FlagSet, FlagValues, ParsedFlags } from '../cli/flags.js';
+import { parseFlags } from '../cli/flags.js';
+import { ALL_FLAG, GLOBAL_FLAGS } from '../cli/global-flags.js';
+import type { HelpOptions } from '../cli/help.js';
+import { helpText, usageText } from '../cli/help.js';
+import { findCommand, resolve, stripFlags, without } from '../cli/resolve.js';
+import { lxdFlagHabit, lxdHabit } from '../cli/lxd-habits.js';
+import { suggestions } from '../cli/suggest.js';
+import type { ClientConfig } from '../config/client-config.js';
+import { print, printError, printErrorLine, printLine } from '../output/stdio.js';
+import { quoted } from '../output/go-text.js';
+import { VERSION } from '../version.js';
+
+const PROGRAM = 'incus';
+
+/** A command line that has been parsed and has not run yet. */
+export interface Invocation {
+  /** From the top-level command down. */
+  readonly names: readonly string[];
+  readonly args: readonly string[];
+  readonly flags: ParsedFlags['values'];
+  /** Names of the flags that were given. */
+  readonly given: ReadonlySet<string>;
+  readonly config: ClientConfig;
+}
+
+/** The command tree and how a command line becomes a call. */
+export class Program {
+  constructor(
+    private readonly commands: readonly LazyCommand[],
+    private readonly chosen: (invocation: Invocation) => void = () => undefined,
+  ) {}
+
+  /** Runs one command line; returns the exit code. Mistakes and failures are thrown. */
+  async run(argv: readonly string[]): Promise<number> {
+    if (argv[0]?.startsWith('__complete') === true) {
+      const { answerShell } = await import('../completion/answer.js');
+      return answerShell(this.commands, argv, ({ config }) =>
+        this.chosen({ names: ['__complete'], args: argv.slice(1), flags: {}, given: new Set(), config }),
+      );
+    }
+    const rootFlags: FlagSet = { ...GLOBAL_FLAGS, ...ALL_FLAG };
+    const [word, ...others] = stripFlags(rootFlags, argv);
+    if (word === undefined) return this.runRoot(argv, rootFlags);
+    if (word === 'help') return this.runHelp(without(rootFlags, argv, word));
+    const entry = findCommand(this.commands, word);
+    if (entry === undefined) {
+      const names = this.commands.map((command) => command.name);
+      throw new Error(`unknown command ${quoted(word)} for ${quoted(PROGRAM)}${lxdHabit([word], others) || suggestions(word, names)}`);
+    }
+    const { path, argv: rest } = resolve(await entry.load(), without(rootFlags, argv, word), GLOBAL_FLAGS);
+    return this.runCommand(path, rest);
+  }
+
+  private async runCommand(path: readonly Command[], argv: readonly string[]): Promise<number> {
+    const command = path.at(-1)!;
+    const names = path.map((step) => step.name);
+    const parsed = parseKnown({ ...GLOBAL_FLAGS, ...command.flags }, names, argv);
+    const help: HelpOptions = { path: [PROGRAM, ...names], subCommands: parsed.values['sub-commands'] === true };
+    if (parsed.values['help'] === true) {
+      print(helpText(command, help));
+      return 0;
+    }
+    if (command.run === undefined && command.runnable) {
+      const [extra] = parsed.args;
+      const habit = lxdHabit(names, parsed.args) || lxdHabit([...names, extra ?? ''], parsed.args.slice(1));
+      if (extra !== undefined) throw new Error(`unknown command ${quoted(extra)} for ${quoted(help.path.join(' '))}${habit}`);
+    }
+    const cli = await Cli.start(globalValues(command, parsed));
+    this.chosen({ names, args: parsed.args, flags: parsed.values, given: parsed.changed, config: cli.config });
+    await firstRun(cli, names);
+    if (command.run === undefined) {
+      if (command.runnable) printError(usageText(command, help));
+      else print(helpText(command, help));
+      return 0;
+    }
+    const call = newCall(cli, command, parsed, help, () => this.root(true));
+    command.check?.(call.flags);
+    if (command.arity !== undefined && call.wrongCount(...command.arity)) return 0;
+    try {
+      await command.run(call);
+    } catch (error) {
+      throw onlyLooks(command.name, parsed.values['request']) ? withHint(error, cli) : error;
+    } finally {
+      const { notice } = cli.config.remembered;
+      if (notice !== '') printErrorLine(notice);
+    }
+    return cli.exitCode;
+  }
+
+  /** The tree's root, with every top-level command loaded only when their subcommands are to be shown. */
+  private async root(withSubCommands: boolean): Promise<Command> {
+    const commands = withSubCommands ? await Promise.all(this.commands.map((entry) => entry.load())) : this.commands;
+    const shown = commands.map((entry, index) => ({ ...emptyCommand, ...entry, hidden: this.commands[index]!.hidden ?? false }));
+    const helpEntry = { ...emptyCommand, name: 'help', short: 'Help about any command' };
+    return {
+      ...emptyCommand,
+      name: PROGRAM,
+      short: 'Command line client for Incus',
+      long: ROOT_DESCRIPTION,
+      flags: ALL_FLAG,
+      commands: [...shown, helpEntry].sort((a, b) => (a.name < b.name ? -1 : 1)),
+    };
+  }
+
+  private async runRoot(argv: readonly string[], flags: FlagSet): Promise<number> {
+    const { values } = parseFlags(flags, argv);
+    if (values['version'] === true && values['help'] !== true) {
+      printLine(VERSION);
+      return 0;
+    }
+    await this.printRootHelp(values);
+    return 0;
+  }
+
+  private async printRootHelp(values: ParsedFlags['values']): Promise<void> {
+    const subCommands = values['sub-commands'] === true;
+    print(helpText(await this.root(subCommands), { path: [PROGRAM], all: values['all'] === true, subCommands }));
+  }
+
+  private async runHelp(argv: readonly string[]): Promise<number> {
+    const { values, args } = parseFlags({ ...GLOBAL_FLAGS, ...ALL_FLAG }, argv);
+    const [name, ...rest] = args;
+    if (name === undefined || name === 'help') {
+      await this.printRootHelp(values);
+      return 0;
+    }
+    const entry = findCommand(this.commands, name);
+    if (entry === undefined) {
+      printError(`Unknown help topic [${args.map((arg) => `\`${arg}\``).join(' ')}]\n`);
+      printError(usageText(await this.root(false), { path: [PROGRAM] }));
+      return 0;
+    }
+    const { path } = resolve(await entry.load(), rest, GLOBAL_FLAGS);
+    print(helpText(path.at(-1)!, { path: [PROGRAM, ...path.map((step) => step.name)], subCommands: values['sub-commands'] === true }));
+    return 0;
+  }
+}
+
+function parseKnown(flags: FlagSet, names: readonly string[], argv: readonly string[]): ParsedFlags {
+  try {
+    return parseFlags(flags, argv);
+  } catch (error) {
+    const habit = lxdFlagHabit(names, argv);
+    throw habit === '' ? error : new Error(`${messageOf(error)}${habit}`, { cause: error });
+  }
+}
+
+/** Whether a command only reads, judged by its last word. @param method HTTP method of `incus query`. */
+const onlyLooks = (name: string, method: unknown): boolean =>
+  name === 'query' ? method === '' || method === 'GET' : /^(list|show|get|info|top)(-|$)/.test(name);
+
+/** Changes need a majority; reads can do without. */
+function withHint(error: unknown, { config }: Cli): unknown {
+  if (config.remembered.areAccepted || !saysNoMajority(messageOf(error))) return error;
+  return new CommandFailure(`${messageOf(error)}\nRun again with --stale to see the last data that the member has.`, 1, { cause: error });
+}
+
+/** A command may have a flag named like a global one; the global one then has its initial value. */
+function globalValues(command: Command, parsed: ParsedFlags): FlagValues<typeof GLOBAL_FLAGS> {
+  const values = Object.entries(GLOBAL_FLAGS).map(([name, flag]) => [name, name in command.flags ? flag.initial : parsed.values[name]]);
+  return Object.fromEntries(values) as FlagValues<typeof GLOBAL_FLAGS>;
+}
+
+function newCall(cli: Cli, command: Command, parsed: ParsedFlags, help: HelpOptions, root: Call['root']): Call {
+  const { args } = parsed;
+  const showHelp = (): void => print(helpText(command, help));
+  return {
+    cli,
+    args,
+    flags: parsed.values as FlagValues<FlagSet>,
+    given: parsed.changed,
+    name: command.name,
+    root,
+    help: showHelp,
+    usage: () => printError(usageText(command, help)),
+    wrongCount: (min, max) => {
+      if (args.length >= min && (max === -1 || args.length <= max)) return false;
+      showHelp();
+      if (args.length === 0) return true;
+      throw new Error('Invalid number of arguments');
+    },
+  };
+}
+
+const emptyCommand: Command = {
+  name: '',
+  aliases: [],
+  usage: '',
+  short: '',
+  long: '',
+  example: '',
+  hidden: false,
+  flags: {},
+  commands: [],
+  arity: undefined,
+  runnable: true,
+  run: undefined,
+  check: undefined,
+};
+
+const ROOT_DESCRIPTION = `Command line client for Incus
+
+All features can be driven through the commands below.
+Call any of them with --help for details.
+
+Commands of your own can be defined as aliases, see "incus alias".`;

@@ -1,0 +1,49 @@
+import { instanceNameError } from '@incus/api/values/names.js';
+import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
+import { migrations } from '@incus/db/migrations/all.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import type { Application } from '../../member/joining-messages.js';
+import { contentProblems } from './content-problems.js';
+
+/** Clocks that differ by more would show in every time that users read. */
+const CLOCK_TOLERANCE_MS = 60_000;
+
+/** An earlier attempt to become the same member, or by the same machine. */
+export const isSuperseded = (node: NodeRecord, name: string, fingerprint: string): boolean =>
+  node.state === 'pending' && (node.name === name || node.identity?.fingerprint === fingerprint);
+
+/** What the cluster has against an applicant, as far as the database and a clock can tell. @param fingerprint Of its certificate. */
+export function problemsOf(view: View, application: Application, fingerprint: string, nowMs: number): string[] {
+  const { name, address, raftAddress, schema, apiExtensions } = application;
+  const problems: string[] = [];
+  const wrong = instanceNameError(name);
+  if (wrong !== undefined) problems.push(`Invalid member name ${JSON.stringify(name)}: ${wrong}`);
+  const nodes = listNodes(view).filter((node) => !isSuperseded(node, name, fingerprint));
+  if (nodes.some((node) => node.name === name))
+    problems.push(
+      `The cluster already has a member with name: ${name}. If that member is this server or is permanently lost, remove it first with "incus cluster remove ${name} --force"`,
+    );
+  if (nodes.some((node) => node.address === address)) problems.push(`The cluster already has a member with address: ${address}`);
+  else if (nodes.some((node) => node.identity?.raftAddress === raftAddress))
+    problems.push(`The cluster already has a member at ${raftAddress}`);
+  if (nodes.some((node) => node.identity?.fingerprint === fingerprint))
+    problems.push("The cluster already has a member with this server's certificate");
+  const newest = migrations.at(-1)?.version ?? 0;
+  if (schema < newest)
+    problems.push(`This server is older than the cluster (database schema ${schema}, cluster has ${newest}). Upgrade this server first`);
+  else if (schema > newest)
+    problems.push(`This server is newer than the cluster (database schema ${schema}, cluster has ${newest}). Upgrade the cluster first`);
+  else if (apiExtensions !== API_EXTENSIONS.length)
+    problems.push(
+      `This server and the cluster have different versions (${apiExtensions} API extensions, cluster has ${API_EXTENSIONS.length}). Install the same version`,
+    );
+  const aheadSeconds = Math.round((application.nowMs - nowMs) / 1000);
+  if (Math.abs(aheadSeconds) * 1000 > CLOCK_TOLERANCE_MS)
+    problems.push(
+      `The clock of this server is ${Math.abs(aheadSeconds)} seconds ${aheadSeconds > 0 ? 'ahead of' : 'behind'} the clock of the cluster`,
+    );
+  // An earlier attempt is taken back, and a former member of that name has to be removed: their instances go with them.
+  const ignored = listNodes(view).filter((node) => node.name === name || isSuperseded(node, name, fingerprint));
+  return [...problems, ...contentProblems(view, application.content, new Set(ignored.map(({ id }) => id)))];
+}

@@ -1,0 +1,195 @@
+import { Injectable } from '@nestjs/common';
+import { stat } from 'node:fs/promises';
+import { Fault, invalid } from '@incus/base/fault.js';
+import { findJoinTokenOf } from '@incus/db/repositories/join-tokens.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks.repository.js';
+import { listFormerNodes } from '@incus/db/repositories/former-nodes.repository.js';
+import {
+  deleteNode,
+  findNodeOfMember,
+  insertJoiningNode,
+  listNodes,
+  type NodeRecord,
+  nodesNow,
+} from '@incus/db/repositories/nodes.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';
+import { StoreOf } from '../../store.port.js';
+import { peersOf } from '../log/address-book.js';
+import { isSuperseded, problemsOf } from './applicant-checks.js';
+import type { Admission, Application, Examination } from '../../member/joining-messages.js';
+import { checkJoinToken, requireJoinToken } from '../../certificates/join-token-check.js';
+import { changeLog } from '../log/log-changes.js';
+import { memberKeysOf } from '../members/member-keys.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { whyUnreachable } from './reachability.js';
+import { farewellTo } from '../log/farewell.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { everyRound } from '../../member/rounds.js';
+
+/** One change of the log's membership, with those that come before. */
+const MEMBERSHIP_MS = 30_000;
+const SWEEP_MS = 1_000;
+/**
+ * Whoever was let in and is silent for so long has gone. There is no hurry: its next attempt, and others with its name, replace it,
+ * and a machine that is overloaded joins slowly.
+ */
+const SILENCE_MS = 120_000;
+
+/** Lets machines into the cluster, from the side of those who are in. Any member does it. */
+@Injectable()
+export class ClusterAdmission {
+  private endRounds = (): void => undefined;
+  private isSweeping = false;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ServerCertificate private readonly shown: ServerCertificate,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Settings private readonly settings: Settings,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.endRounds = everyRound(
+      () => this.store.log,
+      SWEEP_MS,
+      () => void this.sweep(),
+    );
+  }
+
+  stop(): void {
+    this.endRounds();
+  }
+
+  /**
+   * Everything that is wrong at once.
+   * @param fingerprint Of the certificate that the applicant shows.
+   * @throws Fault `forbidden` to whoever has no valid token
+   */
+  async examine(application: Application, fingerprint: string): Promise<Examination> {
+    const found = await this.store.read((view) => {
+      this.checkToken(view, application, fingerprint);
+      return {
+        problems: problemsOf(view, application, fingerprint, Date.now()),
+        keys: memberKeysOf(view, this.thisMember),
+        pools: listStoragePools(view, this.thisMember.id).map(({ name, driver }) => ({ name, driver })),
+        networks: listNetworks(view, this.thisMember.name, undefined).map(({ name, type }) => ({ name, type })),
+        members: this.membersOf(view),
+      };
+    });
+    const { size: databaseBytes } = await stat(this.settings.paths.database);
+    const unreachable = application.isListening ? await this.callBack(application) : [];
+    return { ...found, databaseBytes, problems: [...found.problems, ...unreachable] };
+  }
+
+  /**
+   * The first half: the log's members listen to it and it is given the log, but nobody else takes notice of it. It becomes
+   * a member when it says so itself, having everything (`completeJoin`). The token stays good until then.
+   */
+  async admit(application: Application, fingerprint: string): Promise<Admission> {
+    const { name, address, raftAddress, member, certificate, arch, schema, apiExtensions } = application;
+    if (fingerprintOfPem(certificate) !== fingerprint) throw new Fault('forbidden', 'The certificate does not match the join request');
+    const former = await this.store.read((view) => {
+      this.checkToken(view, application, fingerprint);
+      return listNodes(view).filter((node) => isSuperseded(node, name, fingerprint));
+    });
+    for (const node of former) await this.takeBack(node);
+    const identity = { member, raftAddress, fingerprint, certificate };
+    const nodeId = await this.store.transaction(async (tx) => {
+      this.checkToken(tx, application, fingerprint);
+      const problems = problemsOf(tx, application, fingerprint, Date.now());
+      if (problems.length > 0) throw new Fault('conflict', problems.join('; '));
+      return insertJoiningNode(tx, { name, address, arch, schema, apiExtensions, identity });
+    });
+    try {
+      await this.store.log.setPeers(this.store.readNow(peersOf), this.store.readNow(listFormerNodes).map(farewellTo));
+      await changeLog(this.store.log, { kind: 'add-learner', member }, AbortSignal.timeout(MEMBERSHIP_MS));
+    } catch (error) {
+      await this.withdraw(member, fingerprint);
+      throw error;
+    }
+    const { certificate: shared, key } = this.shown;
+    return { nodeId, cluster: this.store.cluster, peers: this.store.readNow(peersOf), certificate: shared, key };
+  }
+
+  /**
+   * Asked by a server that does not know what became of its application: unless it is a member already nothing of it stays, and
+   * it will never be one.
+   */
+  async withdraw(member: string, fingerprint: string): Promise<{ readonly isMember: boolean }> {
+    const node = await this.store.read((view) => findNodeOfMember(view, member));
+    if (node === undefined) return { isMember: false };
+    if (node.identity?.fingerprint !== fingerprint) throw new Fault('forbidden', 'not authorized');
+    return { isMember: !(await this.takeBack(node)) };
+  }
+
+  /** @returns False when it turned out to be a member. */
+  private async takeBack({ id, identity }: NodeRecord): Promise<boolean> {
+    const member = identity?.member ?? '';
+    const isPending = await this.store.transaction(async (tx) => {
+      const now = findNodeOfMember(tx, member);
+      if (now !== undefined && now.state !== 'pending') return false;
+      deleteNode(tx, id);
+      return true;
+    });
+    if (isPending) await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
+    return isPending;
+  }
+
+  private checkToken(view: View, { secret, name }: Application, fingerprint: string): void {
+    if (!this.thisMember.isClustered) throw invalid('This server is not clustered');
+    if (secret === '') checkJoinToken(findJoinTokenOf(view, fingerprint), name, Date.now());
+    else requireJoinToken(view, { secret, name }, Date.now());
+  }
+
+  private membersOf(view: View): Examination['members'] {
+    return listNodes(view)
+      .filter((node) => node.state !== 'pending' && this.peers.isReachable(node))
+      .map(({ name, address, identity }) => ({ name, address, raftAddress: identity?.raftAddress ?? '' }));
+  }
+
+  private async callBack({ address, raftAddress }: Application): Promise<string[]> {
+    const problems = await Promise.all(
+      [address, raftAddress].map(async (each) => {
+        const problem = await whyUnreachable(each);
+        return problem === undefined ? [] : [`Member ${this.thisMember.name} cannot reach this server at ${each}: ${problem}`];
+      }),
+    );
+    return problems.flat();
+  }
+
+  /** The leader takes back what machines that went while they joined have left. */
+  private async sweep(): Promise<void> {
+    if (this.isSweeping) return;
+    this.isSweeping = true;
+    try {
+      for (const member of this.silent()) {
+        const node = nodesNow(this.store).find((one) => one.identity?.member === member);
+        this.log.warn({ name: node?.name, member }, 'removed a server that stopped during its join');
+        if (node !== undefined) await this.takeBack(node);
+        else await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
+      }
+    } catch (error) {
+      this.log.debug({ err: error }, 'could not clean up failed join');
+    } finally {
+      this.isSweeping = false;
+    }
+  }
+
+  /** Joining members, and those who are in the log only, of whom nothing was heard for long. */
+  private silent(): string[] {
+    const status = this.store.log.status();
+    if (status.role !== 'leader' || !this.thisMember.isClustered) return [];
+    const nodes = new Map(nodesNow(this.store).map((node) => [node.identity?.member, node]));
+    const joining = [...nodes.values()].flatMap(({ state, identity }) =>
+      state === 'pending' && identity !== undefined ? [identity.member] : [],
+    );
+    const unknown = status.members.filter((one) => one.kind === 'learner' && !nodes.has(one.id)).map((one) => one.id);
+    return [...joining, ...unknown].filter((member) => this.peers.silentWhileLeadingMs(member) > SILENCE_MS);
+  }
+}

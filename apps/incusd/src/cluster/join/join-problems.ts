@@ -1,0 +1,115 @@
+import { existsSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
+import { isAbsolute, join } from 'node:path';
+import { messageOf } from '@incus/base/fault.js';
+import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import type { StorageDrivers } from '../../storage/storage-drivers.js';
+import type { Paths } from '../../config/settings.js';
+import type { Examination } from '../../member/joining-messages.js';
+import type { OwnParts } from './own-parts.js';
+import { whyUnreachable } from './reachability.js';
+
+/** The log of the cluster begins with so much; a snapshot of the database and the database itself come beside it. */
+const LOG_BYTES = 64 * 1024 * 1024;
+
+/** @param folder Of the databases. */
+export async function roomProblems(folder: string, { databaseBytes }: Examination): Promise<string[]> {
+  const { bavail, bsize } = await statfs(folder);
+  const neededBytes = LOG_BYTES + 2 * databaseBytes;
+  const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
+  if (bavail * bsize >= neededBytes) return [];
+  return [`The disk of this server is too full: ${folder} has ${mebibytes(bavail * bsize)} left and needs ${mebibytes(neededBytes)}`];
+}
+
+/**
+ * What keeps this server from having its part of everything that the cluster has.
+ * @param given Values of member-specific keys, as the operator said them.
+ */
+export async function problemsHere(
+  { keys, pools, networks, members }: Examination,
+  given: readonly ClusterMemberConfigKey[],
+  own: OwnParts,
+  drivers: StorageDrivers,
+): Promise<string[]> {
+  const names = { 'storage-pool': new Set(pools.map(({ name }) => name)), network: new Set(networks.map(({ name }) => name)) };
+  const unknown = given
+    .filter(({ entity, name }) => !(names[entity as keyof typeof names] as ReadonlySet<string> | undefined)?.has(name))
+    .map(({ entity, name }) => `The cluster has no ${entity === 'network' ? 'network' : 'storage pool'} ${name}`);
+  const lacking = await Promise.all(
+    pools.map(({ name, driver }) =>
+      drivers.require(driver).then(
+        () => [],
+        (error: unknown) => [`This server cannot use storage pool ${name} (${driver}): ${messageOf(error)}`],
+      ),
+    ),
+  );
+  const sources = given
+    .filter(({ entity, key, value }) => entity === 'storage-pool' && key === 'source' && isAbsolute(value) && !existsSync(value))
+    .map(({ name, value }) => `The source ${value} of storage pool ${name} does not exist on this server`);
+  return [
+    ...new Set(unknown),
+    ...lacking.flat(),
+    ...sources,
+    ...given.flatMap((key) => differenceTo(own, key)),
+    ...networks.flatMap(({ name, type }) => (own.has('network', name) ? [] : interfaceProblems(name, type, keys, given))),
+    ...(await unreachableMembers(members)),
+  ];
+}
+
+/** The daemon removes what is empty: volumes are there that its database does not know. */
+export function lostPoolProblems(
+  { dir, storagePools }: Pick<Paths, 'dir' | 'storagePools'>,
+  { pools }: Examination,
+  own: OwnParts,
+): string[] {
+  return pools
+    .filter(({ name }) => !own.has('storage-pool', name))
+    .flatMap(({ name }) => [join(storagePools, name), join(dir, 'disks', `${name}.img`)])
+    .filter((path) => existsSync(path))
+    .map(
+      (path) =>
+        `${path} is in use, but the cluster needs it for a storage pool. It may contain volumes that are missing in the database: recover them with "incus admin recover", or delete it`,
+    );
+}
+
+/** What the server has already cannot be somewhere else because it joins. */
+function differenceTo(own: OwnParts, { entity, name, key, value }: ClusterMemberConfigKey): string[] {
+  const before = own.keys.filter((one) => one.entity === entity && one.name === name);
+  const isSame = before.some((one) => (one.key === key || one.key === `volatile.initial_${key}`) && one.value === value);
+  if (value === '' || isSame || !own.has(entity, name)) return [];
+  const what = entity === 'network' ? 'Network' : 'Storage pool';
+  const present = before.find((one) => one.key === key)?.value ?? '';
+  return [`${what} ${name} already exists on this server with ${key}=${present}: leave ${key} empty`];
+}
+
+/** A bridge is made under its name; others are on an interface that has to be there. */
+function interfaceProblems(
+  name: string,
+  type: string,
+  keys: readonly ClusterMemberConfigKey[],
+  given: readonly ClusterMemberConfigKey[],
+): string[] {
+  const isThere = (device: string): boolean => existsSync(`/sys/class/net/${device}`);
+  if (type === 'bridge')
+    return isThere(name)
+      ? [`This server already has an interface ${name}, and the cluster has a network with that name: rename the interface`]
+      : [];
+  const isParent = (one: ClusterMemberConfigKey): boolean => one.entity === 'network' && one.name === name && one.key === 'parent';
+  if (!keys.some(isParent)) return [];
+  const parent = given.find(isParent)?.value ?? '';
+  if (parent === '') return [`Network ${name} needs an interface of this server: set its "parent"`];
+  return isThere(parent) ? [] : [`The parent interface ${parent} of network ${name} does not exist on this server`];
+}
+
+/** Each listens for clients and, at another port, for the log of the cluster. */
+async function unreachableMembers(members: Examination['members']): Promise<string[]> {
+  const problems = await Promise.all(
+    members.flatMap(({ name, address, raftAddress }) =>
+      [address, raftAddress].map(async (each) => {
+        const problem = await whyUnreachable(each);
+        return problem === undefined ? [] : [`This server cannot reach member ${name} at ${each}: ${problem}`];
+      }),
+    ),
+  );
+  return problems.flat();
+}

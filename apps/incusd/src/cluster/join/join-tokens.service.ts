@@ -1,0 +1,145 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { expiryAfter } from '@incus/api/values/expiry.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
+import { deleteJoinToken, type JoinToken, listJoinTokens, putJoinToken } from '@incus/db/repositories/join-tokens.repository.js';
+import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { FORGOTTEN_SECRET, hashSecret, newSecret } from '../../certificates/trust-token.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+import { Log } from '../../log.js';
+import type { Operation } from '../../operations/operation.js';
+import { sharedOperationId } from '../../member/operation-id.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { ServerCertificate } from '../../member/certificate.js';
+import { ServerService } from '../../server/server.service.js';
+import { StoreOf } from '../../store.port.js';
+import { isExpired } from '../../certificates/join-token-check.js';
+import { MembersService } from '../members/members.service.js';
+import { openSecret, sealSecret } from './sealed-secret.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { everyRound } from '../../member/rounds.js';
+
+const SWEEP_MS = 1_000;
+/** By `nodes` this server becomes a member, and may show them. */
+const TABLES: ReadonlySet<string> = new Set(['nodes_tokens', 'nodes']);
+
+/**
+ * One-time tokens with which a machine becomes a member. A token is a row; the operation that shows it is on every member, so
+ * that it can be listed and revoked whatever became of the member that made it.
+ */
+@Injectable()
+export class JoinTokens {
+  /** What shows the tokens here, by its id. */
+  private readonly operations = new Map<string, Operation>();
+  /** Who makes tokens here right now, by the ids of their operations. */
+  private readonly makers = new Map<string, Caller>();
+  private unwatch: (() => void) | undefined;
+  private endRounds = (): void => undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ServerCertificate private readonly certificate: ServerCertificate,
+    @Inject(ServerService) private readonly server: ServerService,
+    @Inject(OperationsService) private readonly operationsService: OperationsService,
+    @Inject(MembersService) private readonly members: MembersService,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.follow();
+    this.unwatch = this.store.watch((commit) => void (commit.changes.some(({ table }) => TABLES.has(table)) && this.follow()), {
+      onGap: () => this.follow(),
+    });
+    this.endRounds = everyRound(
+      () => this.store.log,
+      SWEEP_MS,
+      () => void this.sweep().catch((error: unknown) => this.log.warn({ err: error }, 'could not delete expired join tokens')),
+    );
+  }
+
+  stop(): void {
+    this.unwatch?.();
+    this.endRounds();
+  }
+
+  /** @returns The operation that shows a token with which one machine becomes the member `name`, once. */
+  async invite(caller: Caller, name: string): Promise<Operation> {
+    this.members.requireClustered('This server');
+    requireName(instanceNameError, name);
+    const secret = newSecret();
+    const createdAt = new Date();
+    const expiresAt = (expiryAfter(createdAt, this.server.values().text('cluster.join_token_expiry')) ?? createdAt).toISOString();
+    const addresses = await this.store.read((view) => this.reachable(view, name));
+    const operation = sharedOperationId();
+    const sealedSecret = sealSecret(this.certificate.key, secret);
+    const token = { name, operation, sealedSecret, addresses, expiresAt, createdAt: createdAt.toISOString(), applicant: '' };
+    this.makers.set(operation, caller);
+    try {
+      await this.store.transaction(async (tx) => {
+        putJoinToken(tx, token, hashSecret(secret));
+        tx.emit(lifecycleEvent(caller, { action: 'cluster-token-created', path: ['cluster', 'members'] }));
+      });
+      return this.show(token);
+    } finally {
+      this.makers.delete(operation);
+    }
+  }
+
+  /** Shows what there is, and no more what is gone, wherever it was made or used. */
+  private follow(): void {
+    // While this server joins it has another key than the cluster, and could not read them.
+    const listed = this.thisMember.isClustered ? this.store.readNow(listJoinTokens) : [];
+    const tokens = new Map(listed.map((token) => [token.operation, token]));
+    for (const token of tokens.values()) this.show(token);
+    for (const [id, operation] of this.operations) {
+      if (tokens.has(id)) continue;
+      this.operations.delete(id);
+      if (!operation.isFinal) operation.cancel();
+    }
+  }
+
+  private show(token: JoinToken): Operation {
+    const shown = this.operations.get(token.operation);
+    if (shown !== undefined) return shown;
+    const { name: serverName, addresses, expiresAt } = token;
+    const secret = openSecret(this.certificate.key, token.sealedSecret) ?? FORGOTTEN_SECRET;
+    const maker = this.makers.get(token.operation);
+    const operation = this.operationsService.begin(maker, {
+      id: token.operation,
+      isToldElsewhere: maker === undefined,
+      class: 'token',
+      description: 'Executing operation',
+      project: 'default',
+      isConfidential: true,
+      resources: { cluster: [] },
+      metadata: { serverName, secret, fingerprint: this.certificate.fingerprint, addresses, expiresAt },
+      beforeCancel: () => this.store.transaction(async (tx) => deleteJoinToken(tx, token)),
+    });
+    this.operations.set(token.operation, operation);
+    return operation;
+  }
+
+  /** The leader does it for all. Whoever shows an expired token is refused before that. */
+  private async sweep(): Promise<void> {
+    if (this.operations.size === 0 || this.store.log.status().role !== 'leader') return;
+    const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, Date.now()));
+    if (expired.length === 0) return;
+    await this.store.transaction(async (tx) => {
+      for (const token of expired) deleteJoinToken(tx, token);
+    });
+  }
+
+  private reachable(view: View, name: string): string[] {
+    const nodes = listNodes(view);
+    if (nodes.some((node) => node.name === name && node.state !== 'pending'))
+      throw new Fault('conflict', `The cluster already has a member with name: ${name}`);
+    const addresses = nodes
+      .filter((node) => node.state !== 'pending' && this.members.healthOf(node).isReachable)
+      .map((node) => node.address);
+    if (addresses.length === 0) throw new Fault('unavailable', 'There are no online cluster members');
+    return addresses;
+  }
+}

@@ -1,0 +1,68 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import { joinNetworks } from '@incus/db/repositories/networks.repository.js';
+import { joinPools, listStoragePools, setPoolMemberCreated } from '@incus/db/repositories/storage-pools.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type MemberContent, putOwnContent } from '@incus/db/transfer/member-content.js';
+import { InstanceRecovery } from '../../instances/startup/instance-recovery.js';
+import { NetworksReconciler } from '../../networks/networks.reconciler.js';
+import { PoolsReconciler } from '../../storage/pools.reconciler.js';
+import { StoreOf } from '../../store.port.js';
+import type { OwnParts } from './own-parts.js';
+
+/**
+ * What lies on a server that joins a cluster: instances, volumes, images, forwards, and its part of pools and networks. All of it stays
+ * where it is, and what runs goes on running: only the rows move, from the server's own database to that of the cluster.
+ */
+@Injectable()
+export class OwnContent {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolsReconciler) private readonly pools: PoolsReconciler,
+    @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
+    @Inject(InstanceRecovery) private readonly instances: InstanceRecovery,
+  ) {}
+
+  /** To be called before the database is exchanged: another one does not know what is here, and nothing of it is to be removed for that. */
+  async hold(): Promise<void> {
+    await this.pools.hold();
+    await this.networks.hold();
+  }
+
+  /** @param hasJoined Else the database is the server's own again. */
+  async release(hasJoined: boolean): Promise<void> {
+    try {
+      if (hasJoined) await this.instances.followDatabase();
+    } finally {
+      await this.pools.release();
+      await this.networks.release(hasJoined);
+    }
+  }
+
+  /**
+   * Gives the server its part of everything that the cluster has. Pools that it has already are taken as they are; networks are
+   * known to the host by the member's name, so they come when it is one.
+   * @param given Values of member-specific keys, for what it does not have yet.
+   * @throws Fault `conflict`
+   */
+  async enter(nodeId: number, content: Pick<MemberContent, 'own'>, own: OwnParts, given: readonly ClusterMemberConfigKey[]): Promise<void> {
+    const keys = [...own.keys, ...given.filter(({ entity, name }) => !own.has(entity, name))];
+    const keysOf = (entity: string) => keys.filter((key) => key.entity === entity);
+    await this.store.transaction(async (tx) => {
+      joinPools(tx, nodeId, keysOf('storage-pool'));
+      joinNetworks(tx, nodeId, keysOf('network'));
+      for (const pool of listStoragePools(tx, nodeId))
+        if (own.has('storage-pool', pool.name)) setPoolMemberCreated(tx, nodeId, pool, pool.config);
+    });
+    for (const pool of this.store.readNow((view) => listStoragePools(view, nodeId))) {
+      if (pool.status !== 'Created') continue;
+      try {
+        await this.pools.make(pool.id);
+      } catch (error) {
+        throw new Fault('conflict', `This server cannot use storage pool ${pool.name}: ${messageOf(error)}`, {}, { cause: error });
+      }
+    }
+    await putOwnContent(this.store, content, nodeId);
+  }
+}

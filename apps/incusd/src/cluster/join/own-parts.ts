@@ -1,0 +1,31 @@
+import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import { listNetworks, MEMBER_NETWORK_KEYS, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listStoragePools, MEMBER_POOL_KEYS, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
+import type { View } from '@incus/db/store/store.js';
+
+/** Pools and networks that the server has already: they stay as they are. */
+export class OwnParts {
+  /** @param keys With a value for each key that members have for themselves. */
+  constructor(
+    private readonly parts: readonly { readonly entity: string; readonly name: string }[],
+    readonly keys: readonly ClusterMemberConfigKey[],
+  ) {}
+
+  has(entity: string, name: string): boolean {
+    return this.parts.some((part) => part.entity === entity && part.name === name);
+  }
+}
+
+export function ownPartsOf(view: View, { id, name }: { readonly id: number; readonly name: string }): OwnParts {
+  const [pools, networks] = [listStoragePools(view, id), listNetworks(view, name, undefined)];
+  const keys = (entity: string, { name: owner, config }: StoragePoolRecord | NetworkRecord, own: ReadonlySet<string>) =>
+    Object.entries(config).flatMap(([key, value]) => (own.has(key) ? [{ entity, name: owner, key, value, description: '' }] : []));
+  const parts = [
+    ...pools.map((pool) => ({ entity: 'storage-pool', name: pool.name })),
+    ...networks.map((network) => ({ entity: 'network', name: network.name })),
+  ];
+  return new OwnParts(parts, [
+    ...pools.flatMap((pool) => keys('storage-pool', pool, MEMBER_POOL_KEYS)),
+    ...networks.flatMap((network) => keys('network', network, MEMBER_NETWORK_KEYS)),
+  ]);
+}

@@ -1,0 +1,71 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { LocalStore, RaftMove } from '@incus/db/local/local-store.js';
+import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
+import { findNodeOfMember, forgetIdentities, moveNode } from '@incus/db/repositories/nodes.repository.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import type { Log } from '../../log.js';
+import { formerNodeOf } from './farewell.js';
+
+const PAUSE_MS = 1_000;
+
+/**
+ * What an operator decided while nothing ran gets into the cluster's database as soon as there is a majority: other addresses,
+ * and who was given up when a member went on alone. Every member does it; whoever comes second finds it done.
+ */
+export class AfterMaintenance {
+  private readonly stopped = new AbortController();
+
+  constructor(
+    private readonly store: Store,
+    private readonly local: LocalStore,
+    private readonly log: Log,
+  ) {}
+
+  /** Nobody waits for it: without a majority the daemon has to start all the same. */
+  start(): void {
+    if (this.local.moves().length === 0 && !this.local.hasUnsettled()) return;
+    void this.untilDone();
+  }
+
+  stop(): void {
+    this.stopped.abort();
+  }
+
+  private async untilDone(): Promise<void> {
+    const { signal } = this.stopped;
+    while (!signal.aborted) {
+      try {
+        return await this.tell();
+      } catch (error) {
+        this.log.debug({ err: error }, 'offline changes not yet saved; retrying');
+      }
+      await pause(PAUSE_MS, undefined, { signal, ref: false }).catch(() => undefined);
+    }
+  }
+
+  private async tell(): Promise<void> {
+    const moves = this.local.moves();
+    const givenUp = this.local.givenUp();
+    await this.store.transaction(async (tx) => {
+      moveAll(tx, moves);
+      for (const one of givenUp) rememberFormerNode(tx, formerNodeOf(one));
+      forgetIdentities(
+        tx,
+        givenUp.map((one) => one.member),
+      );
+    });
+    for (const move of moves) this.local.forgetMove(move.member);
+    this.local.settleGivenUp();
+    this.log.info({ moved: moves.length, givenUp: givenUp.length }, 'saved offline changes in the cluster database');
+  }
+}
+
+/** Members may have exchanged their addresses, and no two have the same at any time. */
+function moveAll(tx: Tx, moves: readonly RaftMove[]): void {
+  const due = moves.flatMap((move) => {
+    const node = findNodeOfMember(tx, move.member);
+    return node !== undefined && node.address === move.oldAddress ? [{ ...move, id: node.id }] : [];
+  });
+  for (const { id, raftAddress } of due) moveNode(tx, id, { address: `moving ${id}`, raftAddress });
+  for (const { id, address, raftAddress } of due) moveNode(tx, id, { address, raftAddress });
+}

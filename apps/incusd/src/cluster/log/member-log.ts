@@ -1,0 +1,104 @@
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
+import type { LogFormerPeer, LogPeer } from '@incus/cluster/ports/replicated-log.js';
+import { memberId } from '@incus/cluster/raft/types.js';
+import { MemberDisk } from '@incus/cluster/runtime/log/member-disk.js';
+import type { RaftIdentity } from '@incus/cluster/runtime/options.js';
+import { freshId, RaftLog } from '@incus/cluster/runtime/raft-log.js';
+import { isReplicaInUse } from '@incus/db/export/replica-file.js';
+import type { LogPlace } from '@incus/db/local/local-store.js';
+import { port } from '../../port.js';
+import type { ServerCertificate } from '../../member/certificate.js';
+
+export const MemberLogsOf = port('MemberLogs');
+
+/** The log's streams have a port of their own: they must not wait for the API's. This far from that of the API. */
+const PORT_DISTANCE = 10_000;
+
+export interface OpenedLog {
+  readonly log: RaftLog;
+  readonly identity: RaftIdentity;
+}
+
+/** Opens this member's part of the cluster's log. */
+export class MemberLogs {
+  constructor(
+    /** `database` below the state directory. */
+    private readonly databases: string,
+    private readonly certificate: ServerCertificate,
+    private readonly onFatal: (fault: Fault) => void,
+  ) {}
+
+  folderOf(place: LogPlace): string {
+    return join(this.databases, place.folder);
+  }
+
+  /** The log that is there. @throws Fault `internal`, with what to do: there is none, or nobody can tell whose it is. */
+  async open(place: LogPlace, peers: readonly LogPeer[], former: readonly LogFormerPeer[] = []): Promise<OpenedLog> {
+    const identity = await RaftLog.identityIn(this.folderOf(place));
+    if (identity === undefined) throw lostLog(place);
+    return this.openAs(place, identity, 'bootstrap', peers, former);
+  }
+
+  /**
+   * A new installation is given its log. Everything in a database came by way of a log, so where there is something and no log,
+   * that was lost, and is none to be begun anew: the database would be, too.
+   * @param database The replica.
+   */
+  async beginIfNew(place: LogPlace, database: string): Promise<void> {
+    const folder = this.folderOf(place);
+    if (place.listen !== '' || (await MemberDisk.exists(folder)) || isReplicaInUse(database)) return;
+    await beginLog(folder);
+  }
+
+  /** A log that a member of another cluster begins with: it knows nobody, and waits to be told. */
+  openToJoin(place: LogPlace, identity: RaftIdentity, peers: readonly LogPeer[]): OpenedLog {
+    return this.openAs(place, identity, 'join', peers);
+  }
+
+  private openAs(
+    place: LogPlace,
+    identity: RaftIdentity,
+    membership: 'bootstrap' | 'join',
+    peers: readonly LogPeer[],
+    former: readonly LogFormerPeer[] = [],
+  ): OpenedLog {
+    const { certificate, key } = this.certificate;
+    const isReachable = place.listen !== '';
+    const log = RaftLog.open({
+      folder: this.folderOf(place),
+      identity,
+      membership,
+      listen: isReachable ? place.listen : undefined,
+      tls: isReachable ? { certificate, key } : undefined,
+      peers: peers.filter((peer) => peer.id !== identity.self),
+      former,
+      onFatal: this.onFatal,
+    });
+    return { log, identity };
+  }
+}
+
+/**
+ * A new log, on disk when this returns: that of a group of one, which is the same thing as a larger one, only that nobody else
+ * is in it. Whoever changes the place of the log does so after this: a place without a log is one that was lost.
+ */
+export async function beginLog(folder: string): Promise<void> {
+  const member = memberId(freshId());
+  await MemberDisk.create(folder, { cluster: freshId(), member, membership: { voters: [member], learners: [] } });
+}
+
+const lostLog = ({ folder }: LogPlace): Fault =>
+  new Fault(
+    'internal',
+    `The log of the database is missing or incomplete: database/${folder}. If its disk is not mounted, mount it. If the log is lost, run "incusd cluster repair-log" to start a new log from the current database`,
+    { folder, reason: 'damaged' },
+  );
+
+/** @param apiAddress `host:port`, IPv6 in brackets. */
+export function logAddressFor(apiAddress: string): string {
+  const { host, port } = parseHostPort(apiAddress);
+  if (!Number.isInteger(port) || port < 1 || port > 65_535) throw new Fault('invalid', `Invalid address ${apiAddress}`);
+  return joinHostPort(host, port + PORT_DISTANCE > 65_535 ? port - PORT_DISTANCE : port + PORT_DISTANCE);
+}

@@ -1,0 +1,127 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
+import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Log } from '../../log.js';
+import { changeLog } from './log-changes.js';
+import type { Peers } from '../../member/peers.js';
+import { everyRound } from '../../member/rounds.js';
+import { heirsOf, type MemberFacts, nextChange } from './voter-choice.js';
+
+const EVERY_MS = 500;
+/** A voter that is offline or has a full disk for longer is replaced, if another member can vote. */
+const VOTER_PATIENCE_MS = 5_000;
+/** Longest time that a stopping member waits for others to take over its roles. */
+const HAND_OVER_MS = 4_000;
+
+/**
+ * Runs on the leader. Keeps the configured number of voters and replaces offline voters. Each round makes one change at most;
+ * the next round sees the result.
+ */
+export class RolesReconciler {
+  private endRounds = (): void => undefined;
+  private isBusy = false;
+  /** Since when the disks of members are full, by `performance.now`. */
+  private readonly fullSinceMs = new Map<string, number>();
+
+  constructor(
+    private readonly store: Store,
+    private readonly peers: Pick<Peers, 'hasLeft' | 'silentWhileLeadingMs'>,
+    private readonly votersMax: () => number,
+    private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.endRounds = everyRound(
+      () => this.store.log,
+      EVERY_MS,
+      () => void this.round(),
+    );
+  }
+
+  stop(): void {
+    this.endRounds();
+  }
+
+  /**
+   * Call before this member stops: passes its vote and its leadership to other members. Failures are logged; the remaining
+   * members then replace this one.
+   */
+  async handOver(): Promise<void> {
+    this.stop();
+    const status = this.store.log.status();
+    if (!isVoter(status, status.self) || status.members.length === 1) return;
+    const timeout = AbortSignal.timeout(HAND_OVER_MS);
+    try {
+      await this.giveVoteAway(status, timeout);
+    } catch (error) {
+      this.log.warn({ err: error }, 'stopping without handing over the database role');
+    }
+  }
+
+  private async giveVoteAway(status: LogStatus, timeout: AbortSignal): Promise<void> {
+    const { log } = this.store;
+    const heir = heirsOf(status, this.factsOf(), status.self)[0];
+    if (heir === undefined) return;
+    await changeLog(log, { kind: 'promote', member: heir.id }, timeout);
+    const successor = status.members.find((one) => one.kind === 'voter' && one.id !== status.self && one.reachable) ?? heir;
+    if (log.status().role === 'leader') await log.transferLeadership(successor.id);
+    // A leader that may not vote could not lead.
+    while (log.status().role === 'leader' || log.status().leader === undefined) await pause(10, undefined, { signal: timeout });
+    await changeLog(log, { kind: 'demote', member: status.self }, timeout);
+    this.log.info({ heir: heir.id }, 'another member replaced this one as a voter');
+  }
+
+  private async round(): Promise<void> {
+    if (this.isBusy) return;
+    this.isBusy = true;
+    try {
+      const status = this.store.log.status();
+      this.noteFullDisks(status);
+      if (status.role === 'leader' && this.fullSinceMs.has(status.self) && (await this.leaveTheLead(status))) return;
+      const change = status.role === 'leader' ? nextChange(status, this.votersMax(), this.factsOf()) : undefined;
+      if (change !== undefined) await this.store.log.change(change);
+    } catch (error) {
+      this.log.debug({ err: error }, 'could not rebalance database roles');
+    } finally {
+      this.isBusy = false;
+    }
+  }
+
+  private noteFullDisks(status: LogStatus): void {
+    for (const { id, isFull = false } of status.members) {
+      if (isFull === this.fullSinceMs.has(id)) continue;
+      if (isFull) this.fullSinceMs.set(id, performance.now());
+      else this.fullSinceMs.delete(id);
+      if (id !== status.self) continue;
+      if (isFull) this.log.error("the disk that holds this member's database is full: free some space on it");
+      else this.log.info("the disk that holds this member's database has free space again");
+    }
+  }
+
+  /** A leader without room takes no changes. @returns Whether another voter can lead. */
+  private async leaveTheLead(status: LogStatus): Promise<boolean> {
+    const heir = status.members.find((one) => one.kind === 'voter' && one.id !== status.self && one.reachable && one.isFull !== true);
+    if (heir === undefined) return false;
+    await this.store.log.transferLeadership(heir.id);
+    this.log.info({ heir: heir.id }, 'disk full: leadership moved to another member');
+    return true;
+  }
+
+  private fullMs(id: string): number {
+    const sinceMs = this.fullSinceMs.get(id);
+    return sinceMs === undefined ? 0 : performance.now() - sinceMs;
+  }
+
+  private factsOf(): MemberFacts {
+    const domains = new Map(nodesNow(this.store).map((node) => [node.identity?.member, node.failureDomain]));
+    // Somebody who is in the log only is nobody's neighbour.
+    return {
+      isGone: (id) => this.peers.silentWhileLeadingMs(id) > VOTER_PATIENCE_MS || this.fullMs(id) > VOTER_PATIENCE_MS,
+      isLeaving: (id) => this.peers.hasLeft(id) || this.fullSinceMs.has(id),
+      domainOf: (id) => domains.get(id) ?? id,
+    };
+  }
+}
+
+const isVoter = (status: LogStatus, id: string): boolean => status.members.some((member) => member.id === id && member.kind === 'voter');

@@ -1,0 +1,60 @@
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
+import { type MemberContent, putOwnContent, putSurroundings, readMemberContent } from '@incus/db/transfer/member-content.js';
+import { type MemberSettings, settingsOfMember } from '@incus/db/transfer/member-settings.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Paths } from '../../config/settings.js';
+import type { Log } from '../../log.js';
+import type { ServerCertificate } from '../../member/certificate.js';
+import type { ThisMember } from '../../member/this-member.js';
+import { keepFormerSettings } from './former-settings.js';
+
+/** The database of the cluster as the server had it when it left: its next start takes over what lies on the server. */
+export const keptDatabase = ({ database }: Pick<Paths, 'database'>): string => join(dirname(database), 'db.bin.to-keep');
+
+/**
+ * At the first start after `incusd cluster leave`: instances, volumes, pools and networks of this server get into its own
+ * database, before anything looks for what belongs to nobody. An interrupted start does it again.
+ */
+export async function takeKeptContent(
+  paths: Paths,
+  { store, thisMember, identity, log }: { store: Store; thisMember: ThisMember; identity: ServerCertificate; log: Log },
+): Promise<void> {
+  const path = keptDatabase(paths);
+  // The server was told to leave, and nothing came of it.
+  if (!existsSync(path) || thisMember.isClustered) return rm(path, { force: true });
+  const kept = readKept(path, identity);
+  if (kept === undefined) {
+    log.error(
+      { path },
+      'the old cluster database does not contain this server: run "incus admin recover" to add its instances and volumes again',
+    );
+  } else {
+    const { content, settings } = kept;
+    await keepFormerSettings(paths, settings);
+    await putSurroundings(store, content, thisMember.id);
+    await putOwnContent(store, content, thisMember.id);
+    const instances = content.own.filter(({ table }) => table === 'instances').length;
+    log.info({ instances }, 'this server left its cluster and kept its instances, volumes, pools and networks');
+  }
+  for (const suffix of ['', '-wal', '-shm']) await rm(`${path}${suffix}`, { force: true });
+}
+
+function readKept(path: string, { fingerprint }: ServerCertificate): { content: MemberContent; settings: MemberSettings } | undefined {
+  try {
+    return readMemberIn(path, fingerprint, Date.now(), (view, node) => ({
+      content: readMemberContent(view, node.id),
+      settings: settingsOfMember(view, node),
+    }));
+  } catch (error) {
+    throw new Fault(
+      'precondition',
+      `Cannot read the instances that this server keeps from its cluster (${path}): ${messageOf(error)}. To start without them, delete that file; then run "incus admin recover" to add them again`,
+      {},
+      { cause: error },
+    );
+  }
+}

@@ -1,0 +1,78 @@
+import { expect, test } from '@jest/globals';
+import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { healthOf } from './member-health.js';
+import { logAddressFor } from '../log/member-log.js';
+
+const status = (reachable: boolean): LogStatus => ({
+  self: 'a',
+  role: 'leader',
+  term: 1,
+  leader: 'a',
+  commit: 0,
+  applied: 0,
+  last: 0,
+  first: 1,
+  members: [{ id: 'b', kind: 'voter', reachable, match: 0 }],
+  dropped: {},
+});
+const node = (state: NodeRecord['state'] = 'created'): NodeRecord => ({
+  id: 2,
+  name: 'two',
+  description: '',
+  address: '10.0.0.2:8443',
+  state,
+  arch: 2,
+  schema: 2,
+  apiExtensions: 1,
+  failureDomain: 'default',
+  roles: [],
+  groups: ['default'],
+  config: {},
+  identity: { member: 'b', raftAddress: '10.0.0.2:18443', fingerprint: 'f', certificate: '' },
+});
+
+const observed = (reachable: boolean, sinceHeartbeatMs = 0) => ({
+  status: status(reachable),
+  sinceHeartbeatMs,
+  hasLeft: false,
+  nowMs: 60_000,
+});
+
+test('a member that falls silent is suspected first, and offline after the threshold', () => {
+  expect(healthOf(node(), observed(true), 20_000)).toMatchObject({
+    status: 'Online',
+    message: 'Fully operational',
+    isReachable: true,
+  });
+  expect(healthOf(node(), observed(false, 3_000), 20_000)).toMatchObject({
+    status: 'Online',
+    message: 'No heartbeat for 3.0s; not yet considered offline',
+    isReachable: false,
+  });
+  expect(healthOf(node(), observed(false, 20_000), 20_000)).toMatchObject({
+    status: 'Offline',
+    message: 'No heartbeat for 20.0s (1970-01-01T00:00:40.000Z)',
+  });
+});
+
+test('a member that stops is not reachable, although it was heard a moment ago', () => {
+  expect(healthOf(node(), { ...observed(true), hasLeft: true }, 20_000)).toMatchObject({ status: 'Online', isReachable: false });
+});
+
+test('maintenance shows, unless nothing is heard at all', () => {
+  expect(healthOf(node('evacuated'), observed(true), 20_000).status).toBe('Evacuated');
+  expect(healthOf(node('evacuated'), observed(false, 30_000), 20_000).status).toBe('Offline');
+});
+
+test.each([
+  ['10.0.0.1:8443', '10.0.0.1:18443'],
+  ['[fd00::1]:8443', '[fd00::1]:18443'],
+  ['host.example:60000', 'host.example:50000'],
+])('the log of %s is at %s', (api, log) => {
+  expect(logAddressFor(api)).toBe(log);
+});
+
+test('an address without a port is refused', () => {
+  expect(() => logAddressFor('10.0.0.1')).toThrow('Invalid address');
+});

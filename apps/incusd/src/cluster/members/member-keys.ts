@@ -1,0 +1,21 @@
+import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { listNetworks, MEMBER_NETWORK_KEYS } from '@incus/db/repositories/networks.repository.js';
+import { listStoragePools, MEMBER_POOL_KEYS } from '@incus/db/repositories/storage-pools.repository.js';
+import type { View } from '@incus/db/store/store.js';
+
+/** What each member has of its own in pools and networks: a new one is asked for its values. */
+export function memberKeysOf(view: View, member: { readonly id: number; readonly name: string }): ClusterMemberConfigKey[] {
+  const pools = listStoragePools(view, member.id).flatMap(({ name, config }) => keysOf('storage-pool', name, config, MEMBER_POOL_KEYS));
+  const networks = listNetworks(view, member.name, undefined).flatMap(({ name, config }) =>
+    keysOf('network', name, config, MEMBER_NETWORK_KEYS),
+  );
+  return [...pools, ...networks];
+}
+
+function keysOf(entity: 'storage-pool' | 'network', name: string, config: ConfigMap, own: ReadonlySet<string>): ClusterMemberConfigKey[] {
+  const what = entity === 'network' ? 'network' : 'storage pool';
+  return Object.keys(config)
+    .filter((key) => own.has(key) && !key.startsWith('volatile.'))
+    .map((key) => ({ entity, name, key, value: '', description: `"${key}" property for ${what} "${name}"` }));
+}

@@ -1,0 +1,128 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
+import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
+import { deleteNode, getNode, isNodeInUse, listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
+import type { Caller } from '../../access/caller.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+import { Log } from '../../log.js';
+import { StoreOf } from '../../store.port.js';
+import { changeLog } from '../log/log-changes.js';
+import { MembersService } from './members.service.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { removalNotices } from './settings-notices.js';
+import { heirsOf } from '../log/voter-choice.js';
+
+/** All changes of the log's membership together. */
+const MEMBERSHIP_MS = 15_000;
+const ANSWER_MS = 5_000;
+/** The member takes its networks and pools down meanwhile. */
+const LEAVE_MS = 60_000;
+
+/** Takes members out of the cluster, whether or not they are still there. */
+@Injectable()
+export class MemberRemoval {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(MembersService) private readonly members: MembersService,
+    @PeersOf private readonly peers: Peers,
+    @Log private readonly log: Log,
+  ) {}
+
+  /**
+   * Out of the log first: from then on nobody listens to it. Its rows go in the same transaction that announces it; when
+   * that fails, repeating the removal finishes it. Then the member itself becomes a server of its own, and empty; with
+   * `force` it is not asked, and has to be emptied by hand.
+   * @returns Notices about what a forced removal took away.
+   */
+  async remove(caller: Caller, name: string, force: boolean): Promise<string[]> {
+    this.members.requireClustered();
+    const node = await this.store.read((view) => {
+      const found = getNode(view, name);
+      const uses = isNodeInUse(view, found.id);
+      if (uses !== undefined && !force)
+        throw invalid(`Cluster member "${name}" cannot be removed: it still has ${uses}. Move or delete them, or use --force`);
+      if (listNodes(view).length === 1) throw invalid('Cannot remove the last member of the cluster');
+      return found;
+    });
+    if (node.id === this.thisMember.id) return this.askAnother(caller, node, force);
+    if (!force) await this.requireThere(node);
+    if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
+    const leftAt = new Date().toISOString();
+    const settings = await this.store.transaction(async (tx) => {
+      const before = settingsOfMember(tx, node);
+      if (node.identity !== undefined) rememberFormerNode(tx, { ...node.identity, name, reason: 'removed', leftAt });
+      deleteNode(tx, node.id);
+      tx.emit(lifecycleEvent(caller, { action: 'cluster-member-removed', path: ['cluster', 'members', name] }));
+      return before;
+    });
+    if (!force) await this.dismiss(caller, node);
+    const notices = force ? removalNotices(settings) : [];
+    if (notices.length > 0) this.log.warn({ member: name, notices }, 'settings were removed together with a member');
+    return notices;
+  }
+
+  /** Nothing is begun that its own part of would be missing. */
+  private async requireThere(node: NodeRecord): Promise<void> {
+    try {
+      await this.peers.call(node, 'position', undefined, { timeoutMs: ANSWER_MS });
+    } catch (error) {
+      throw new Fault(
+        'unavailable',
+        `Cluster member ${quote(node.name)} cannot be reached (${messageOf(error)}). If it will not return, use --force`,
+        {},
+        { cause: error },
+      );
+    }
+  }
+
+  /** Nobody can see to its own end. */
+  private async askAnother(caller: Caller, node: NodeRecord, force: boolean): Promise<string[]> {
+    const [other] = this.peers.reachable();
+    if (other === undefined) throw new Fault('unavailable', 'No other cluster member can be reached');
+    const path = `/1.0/cluster/members/${encodeURIComponent(node.name)}${force ? '?force=1' : ''}`;
+    const answer = await this.peers.ask<ClusterNotices | null>(
+      other,
+      { method: 'DELETE', path, timeoutMs: MEMBERSHIP_MS + LEAVE_MS },
+      caller,
+    );
+    return answer?.x_notices ?? [];
+  }
+
+  /** Whoever votes is replaced before it goes: the last voter cannot go at all. @param id In the log; may be out of it already. */
+  async takeOutOfLog(id: string): Promise<void> {
+    const { log } = this.store;
+    const status = log.status();
+    const signal = AbortSignal.timeout(MEMBERSHIP_MS);
+    if (status.members.some((member) => member.id === id && member.kind === 'voter')) {
+      const domains = new Map(this.store.readNow(listNodes).map((other) => [other.identity?.member, other.failureDomain]));
+      const facts = {
+        isGone: () => false,
+        isLeaving: (other: string) => this.peers.hasLeft(other),
+        domainOf: (other: string) => domains.get(other) ?? other,
+      };
+      const heir = heirsOf(status, facts, id)[0];
+      if (heir !== undefined) await changeLog(log, { kind: 'promote', member: heir.id }, signal);
+    }
+    await changeLog(log, { kind: 'remove', member: id }, signal);
+  }
+
+  private async dismiss(caller: Caller, node: NodeRecord): Promise<void> {
+    try {
+      await this.peers.call(node, 'leave', undefined, { timeoutMs: LEAVE_MS, caller });
+    } catch (error) {
+      this.log.warn({ err: error, member: node.name }, 'could not reset a removed member to a standalone server');
+      throw new Fault(
+        'internal',
+        `Cluster member ${quote(node.name)} was removed, but could not be reset to a standalone server: ${messageOf(error)}`,
+        {},
+        { cause: error },
+      );
+    }
+  }
+}

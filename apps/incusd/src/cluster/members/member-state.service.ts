@@ -1,0 +1,52 @@
+import { readFile } from 'node:fs/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { ClusterMemberState, ClusterMemberSysInfo } from '@incus/api/cluster/cluster.js';
+import type { StoragePoolState } from '@incus/api/storage/storage-pool.js';
+import { getNode } from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { StoragePoolsService } from '../../storage/storage-pools.service.js';
+import { StoreOf } from '../../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+
+/** `GET /1.0/cluster/members/{name}/state`. */
+@Injectable()
+export class MemberStateService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(StoragePoolsService) private readonly pools: StoragePoolsService,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+  ) {}
+
+  async get(name: string): Promise<ClusterMemberState> {
+    // A server in no cluster answers by the name that it has in its own database.
+    const node = await this.store.read((view) => getNode(view, name));
+    // Whoever asks gets here by way of the router, unless the member was renamed meanwhile.
+    if (node.id !== this.thisMember.id) throw new Fault('unavailable', `This server is not member ${JSON.stringify(name)}`);
+    const usable = this.mounts.names.filter((pool) => this.mounts.isUsable(pool));
+    const states = await Promise.all(
+      usable.map(async (pool): Promise<[string, StoragePoolState]> => [pool, await this.pools.resources(pool)]),
+    );
+    return { sysinfo: await systemInfo(), storage_pools: Object.fromEntries(states) };
+  }
+}
+
+/** What the kernel tells as `sysinfo(2)`, of the files that say the same. */
+async function systemInfo(): Promise<ClusterMemberSysInfo> {
+  const [uptime, load, memory] = await Promise.all(['uptime', 'loadavg', 'meminfo'].map((name) => readFile(`/proc/${name}`, 'utf8')));
+  const bytes = (key: string): number => Number(new RegExp(`^${key}:\\s+(\\d+) kB$`, 'm').exec(memory ?? '')?.[1] ?? '0') * 1024;
+  const [one, five, fifteen, processes] = (load ?? '').split(' ');
+  return {
+    uptime: Math.floor(Number((uptime ?? '0').split(' ')[0])),
+    load_averages: [Number(one), Number(five), Number(fifteen)],
+    total_ram: bytes('MemTotal'),
+    free_ram: bytes('MemFree'),
+    shared_ram: bytes('Shmem'),
+    buffered_ram: bytes('Buffers'),
+    total_swap: bytes('SwapTotal'),
+    free_swap: bytes('SwapFree'),
+    processes: Number((processes ?? '/0').split('/')[1]),
+  };
+}

@@ -1,0 +1,190 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid } from '@incus/base/fault.js';
+import { architectureOf } from '@incus/api/values/architecture.js';
+import type { ClusterMember, ClusterMemberPut } from '@incus/api/cluster/cluster.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
+import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
+import { renameOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
+import {
+  findNode,
+  getNode,
+  listNodes,
+  NODE_ROLES,
+  nodesNow,
+  type NodeRecord,
+  renameNode,
+  updateNode,
+} from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+import { ServerService } from '../../server/server.service.js';
+import { StoreOf } from '../../store.port.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { checkMemberConfig } from './member-config.js';
+import { type Health, healthOf } from './member-health.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { everyRound } from '../../member/rounds.js';
+import { standbysOf } from '../log/voter-choice.js';
+
+/** Read once for all members that are looked at together. */
+interface Settings {
+  /** Silence beyond it is shown as such. */
+  readonly offlineMs: number;
+  readonly standbysMax: number;
+}
+
+/** `/1.0/cluster/members`: who is in, how they are, and who may come. */
+@Injectable()
+export class MembersService {
+  private endRounds = (): void => undefined;
+  /** Of which members this leader told last that they are away, or that they are not. */
+  private readonly offline = new Map<number, boolean>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(ServerService) private readonly server: ServerService,
+    @PeersOf private readonly peers: Peers,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
+  ) {}
+
+  start(): void {
+    // The log is another one after a join: asked anew each time.
+    this.endRounds = everyRound(
+      () => this.store.log,
+      500,
+      () => this.watchHealth(),
+    );
+  }
+
+  stop(): void {
+    this.endRounds();
+  }
+
+  /** The leader tells of members that are away, and of their return: once each. */
+  private watchHealth(): void {
+    const status = this.store.log.status();
+    if (status.role !== 'leader' || !this.thisMember.isClustered) {
+      this.offline.clear();
+      return;
+    }
+    const settings = this.settings();
+    for (const node of nodesNow(this.store)) {
+      const entity = { type: 'node', id: node.id } as const;
+      const { status: now, message } = this.healthOf(node, settings);
+      if (now === 'Offline' && this.offline.get(node.id) !== true) this.warnings.report({ kind: 'offlineMember', message, entity });
+      // A former leader's warning, too: whoever leads now knows no better than that it may be over.
+      else if (now !== 'Offline' && this.offline.get(node.id) !== false) this.warnings.resolve({ kind: 'offlineMember', entity });
+      else continue;
+      this.offline.set(node.id, now === 'Offline');
+    }
+  }
+
+  async list(): Promise<ClusterMember[]> {
+    this.requireClustered();
+    const nodes = await this.store.read(listNodes);
+    const status = this.store.log.status();
+    const settings = this.settings();
+    return nodes.filter((node) => node.state !== 'pending').map((node) => this.render(node, status, settings));
+  }
+
+  async get(name: string): Promise<ClusterMember> {
+    this.requireClustered();
+    const node = await this.store.read((view) => getNode(view, name));
+    return this.render(node, this.store.log.status());
+  }
+
+  healthOf(node: NodeRecord, { offlineMs } = this.settings()): Health {
+    const status = this.store.log.status();
+    const member = node.identity?.member ?? '';
+    const [sinceHeartbeatMs, hasLeft] = [this.peers.sinceHeartbeatMs(member), this.peers.hasLeft(member)];
+    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, nowMs: Date.now() }, offlineMs);
+    // Another member may hear it: the leader's word is that of the cluster.
+    if (health.isReachable || status.leader === status.self) return health;
+    return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };
+  }
+
+  async update(caller: Caller, name: string, change: (current: ClusterMember) => ClusterMemberPut): Promise<void> {
+    this.requireClustered();
+    await this.store.transaction(async (tx) => {
+      const node = getNode(tx, name);
+      const current = this.render(node, this.store.log.status());
+      const put = change(current);
+      checkDatabaseRole(put.roles, current.roles);
+      checkMemberPut(put);
+      updateNode(tx, node.id, {
+        description: put.description,
+        failureDomain: put.failure_domain,
+        roles: put.roles.filter((role) => !role.startsWith('database')),
+        groups: put.groups,
+        config: put.config,
+      });
+      tx.emit(lifecycleEvent(caller, { action: 'cluster-member-updated', path: ['cluster', 'members', name] }));
+    });
+  }
+
+  async rename(caller: Caller, name: string, newName: string): Promise<void> {
+    this.requireClustered();
+    requireName(instanceNameError, newName);
+    await this.store.transaction(async (tx) => {
+      const node = getNode(tx, name);
+      if (findNode(tx, newName) !== undefined) throw new Fault('conflict', `A cluster member already exists with name "${newName}"`);
+      renameNode(tx, node.id, newName);
+      renameOrigin(tx, name, newName);
+      const context = { old_name: name };
+      tx.emit(lifecycleEvent(caller, { action: 'cluster-member-renamed', path: ['cluster', 'members', newName], context }));
+    });
+  }
+
+  /** @param subject 6.0 has two wordings, each in places of its own. */
+  requireClustered(subject: 'Server' | 'This server' = 'Server'): void {
+    if (!this.thisMember.isClustered) throw invalid(`${subject} is not clustered`);
+  }
+
+  private settings(): Settings {
+    const values = this.server.values();
+    return { offlineMs: values.int('cluster.offline_threshold') * 1000, standbysMax: values.int('cluster.max_standby') };
+  }
+
+  private render(node: NodeRecord, status: LogStatus, settings = this.settings()): ClusterMember {
+    const health = this.healthOf(node, settings);
+    const databaseRoles = this.databaseRolesOf(node, status, settings);
+    return {
+      roles: [...node.roles, ...databaseRoles],
+      failure_domain: node.failureDomain,
+      description: node.description,
+      config: { ...node.config },
+      groups: [...node.groups],
+      server_name: node.name,
+      url: `https://${node.address}`,
+      database: databaseRoles.length > 0,
+      status: health.status,
+      message: health.message,
+      architecture: architectureOf(node.arch),
+    };
+  }
+
+  private databaseRolesOf(node: NodeRecord, status: LogStatus, { standbysMax }: Settings): string[] {
+    const member = status.members.find((one) => one.id === node.identity?.member);
+    if (member === undefined) return [];
+    if (member.kind === 'voter') return member.id === status.leader ? ['database-leader', 'database'] : ['database'];
+    const isThere = (id: string): boolean =>
+      !this.peers.hasLeft(id) && status.members.some((one) => one.id === id && (one.reachable || id === status.self));
+    return standbysOf(status, standbysMax, isThere).has(member.id) ? ['database-standby'] : [];
+  }
+}
+
+/** Who votes follows from the log's membership. Its other roles come and go by themselves: as in Incus, they are not looked at. */
+function checkDatabaseRole(wanted: readonly string[], current: readonly string[]): void {
+  const [has, had] = [wanted.includes('database'), current.includes('database')];
+  if (has !== had) throw invalid(`The "database" role cannot be ${had ? 'dropped' : 'added'} at this time`);
+}
+
+function checkMemberPut(put: ClusterMemberPut): void {
+  checkMemberConfig(put.config);
+  if (put.groups.length === 0) throw invalid('Cluster members need to belong to at least one group');
+  const unknown = put.roles.find((role) => !role.startsWith('database') && !Object.hasOwn(NODE_ROLES, role));
+  if (unknown !== undefined) throw invalid(`Invalid cluster role ${JSON.stringify(unknown)}`);
+}

@@ -1,0 +1,10 @@
+import { architectureId, architectureOfNode } from '@incus/api/values/architecture.js';
+import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
+import { migrations } from '@incus/db/migrations/all.js';
+
+/** What members compare before they work together. */
+export const ownVersion = (): { readonly arch: number; readonly schema: number; readonly apiExtensions: number } => ({
+  arch: architectureId(architectureOfNode(process.arch)),
+  schema: migrations.at(-1)?.version ?? 0,
+  apiExtensions: API_EXTENSIONS.length,
+});

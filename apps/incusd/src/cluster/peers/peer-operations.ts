@@ -1,0 +1,63 @@
+import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
+import type { Event } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
+import { Fault } from '@incus/base/fault.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+
+/** Who is not heard for longer has lost its operations, as far as anybody here can tell. */
+const PATIENCE_MS = 5_000;
+
+type OperationEvent = Event & { readonly metadata: Operation };
+
+/**
+ * The operations that other members are at. Clients wait for the event of an operation's end, so that has to come, also when the
+ * member that would have told it is gone, or told it while it was not heard.
+ */
+export class PeerOperations {
+  /** By member and id, as last heard of. */
+  private readonly running = new Map<number, Map<string, OperationEvent>>();
+
+  constructor(
+    private readonly tell: (event: Event) => void,
+    /** @throws Fault `not-found` */
+    private readonly ask: (node: NodeRecord, id: string) => Promise<Operation>,
+  ) {}
+
+  heard(node: Pick<NodeRecord, 'id'>, event: Event): void {
+    if (event.type !== 'operation') return;
+    const operation = event.metadata as Operation;
+    const all = this.running.get(node.id) ?? new Map<string, OperationEvent>();
+    if (isFinalStatus(operation.status_code)) all.delete(operation.id);
+    else this.running.set(node.id, all.set(operation.id, event as OperationEvent));
+  }
+
+  /** To be called when its events are heard again. */
+  async catchUp(node: NodeRecord): Promise<void> {
+    for (const [id, event] of this.running.get(node.id) ?? []) {
+      const now = await this.ask(node, id).catch((error: unknown) => {
+        if (error instanceof Fault && error.kind === 'not-found') return lost(event, node);
+        throw error;
+      });
+      if (isFinalStatus(now.status_code)) this.end(node, event, now);
+    }
+  }
+
+  /** To be called now and then while a member's events are not heard. @param silentMs How long nothing was heard of it. */
+  missing(node: NodeRecord, silentMs: number): void {
+    if (silentMs < PATIENCE_MS) return;
+    for (const event of this.running.get(node.id)?.values() ?? []) this.end(node, event, lost(event, node));
+  }
+
+  private end(node: NodeRecord, event: OperationEvent, metadata: Operation): void {
+    // It may have been told meanwhile.
+    if (this.running.get(node.id)?.delete(metadata.id) === true) this.tell({ ...event, timestamp: new Date().toISOString(), metadata });
+  }
+}
+
+const lost = ({ metadata }: OperationEvent, { name }: NodeRecord): Operation => ({
+  ...metadata,
+  status: STATUS_NAMES[StatusCode.Failure],
+  status_code: StatusCode.Failure,
+  may_cancel: false,
+  err: `Lost the connection to cluster member "${name}": the operation may have succeeded`,
+});

@@ -1,0 +1,283 @@
+import { statSync } from 'node:fs';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, faultFrom, invalid, messageOf, notImplemented } from '@incus/base/fault.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { type DeviceContext, type NetworkFacts, validateDevices } from '@incus/api/devices/device-config.js';
+import type { DeviceKind } from '@incus/api/devices/device-config-keys.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/instances/instance-config.js';
+import { changedValues } from '@incus/api/values/stored-values.js';
+import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
+import { READERS } from '@incus/drivers/documents/readers.js';
+import { rawRules, rulesError } from '@incus/drivers/host/apparmor.js';
+import { canCheckRawConfig, type InstanceType } from '@incus/drivers/instance/driver.js';
+import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { namedAcls } from '../../networks/acls/named-acls.js';
+import { requireKnownPeers } from '../../networks/acls/peer-subjects.js';
+import { forwardInTheWay } from '../../networks/forwards/taken-addresses.js';
+import { requireExternalOfNic } from '../../networks/ovn/external-addresses.js';
+import { Settings } from '../../config/settings.js';
+import { DriverFactsService } from '../../drivers/driver-facts.service.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { requireKnownToMembers } from '../../member/newer-keys.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { devicesOfType } from '../core/instance-spec.js';
+import { checkStartScriptlet } from './start-scriptlet-check.js';
+import { StoreOf } from '../../store.port.js';
+import { requireUsableDiskSize, requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
+
+const ANY_INSTANCE: readonly DeviceKind[] = [
+  ...(['none', 'disk', 'proxy', 'usb', 'gpu-physical'] as const),
+  ...(['nic-bridged', 'nic-p2p', 'nic-macvlan', 'nic-ovn', 'nic-routed', 'nic-physical', 'nic-sriov'] as const),
+  ...(['infiniband-physical', 'infiniband-sriov'] as const),
+];
+
+/** What this daemon can attach to instances of each type. */
+export const SUPPORTED_DEVICES: Readonly<Record<InstanceType, ReadonlySet<DeviceKind>>> = {
+  container: new Set<DeviceKind>([...ANY_INSTANCE, 'nic-ipvlan', 'unix-char', 'unix-block', 'unix-hotplug']),
+  'virtual-machine': new Set<DeviceKind>([...ANY_INSTANCE, 'tpm', 'pci', 'gpu-sriov', 'gpu-mdev']),
+};
+
+type Options = NonNullable<DeviceContext['unsupportedOptions']>;
+const CEPH = ['ceph.cluster_name', 'ceph.user_name'];
+const UNSUPPORTED_NIC_OPTIONS: Options = { 'nic-ovn': ['acceleration'] };
+
+/** Options that would be ignored: refused, so that nobody relies on them. */
+export const UNSUPPORTED_OPTIONS: Readonly<Record<InstanceType, Options>> = {
+  container: { ...UNSUPPORTED_NIC_OPTIONS, disk: ['size.state', ...CEPH] },
+  'virtual-machine': { ...UNSUPPORTED_NIC_OPTIONS, disk: CEPH },
+};
+
+/** Instance keys that would be ignored. They promise protection or a right. */
+const UNSUPPORTED_KEYS: readonly RegExp[] = [/^nvidia\./, /^security\.sev/, /^migration\.incremental\./];
+/** What some of them are for. */
+const HARDWARE_OF_KEYS: readonly (readonly [pattern: RegExp, needed: string])[] = [
+  [/^nvidia\./, 'an NVIDIA card and its container toolkit'],
+  [/^security\.sev/, 'an AMD processor with SEV'],
+];
+/** They work for virtual machines. */
+const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful$/];
+/** Values of those keys that change nothing. */
+const HARMLESS = new Set(['', 'false', '0', 'no', 'off', 'auto']);
+
+/** Values that work for virtual machines only, of keys that containers have as well. */
+const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
+  'cluster.evacuate': ['live-migrate', 'stateful-stop'],
+};
+
+interface Parts {
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** What an instance says itself, and with its profiles. */
+interface Layers {
+  readonly name: string;
+  readonly own: Parts;
+  readonly expanded: Parts;
+}
+
+/** Values that an earlier version may have accepted, and that the stricter rules of this one must not block. */
+export interface Known {
+  /** Stored values, of the object itself or of its source. They are not judged again. */
+  readonly config?: ConfigMap;
+  /** Devices of the object itself or of its source: they keep their names, their number and their harmless mistakes. */
+  readonly devices?: DevicesMap;
+  /** Devices that the object has now. Their options are not judged again, and their external routes are their own. */
+  readonly held?: DevicesMap;
+  /** No device changes. */
+  readonly hasSameDevices?: boolean;
+  /**
+   * It comes from a backup, a pool or a different server, and is not trusted. Only rules without security effect are skipped:
+   * the syntax of cloud-init documents, which only the guest reads, and those named by {@link DeviceContext.isArriving}.
+   */
+  readonly isArriving?: boolean;
+}
+
+/** Validates the keys and devices of instances and profiles. `admit` adds what a project allows and what other instances use. */
+@Injectable()
+export class ConfigChecks {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @InstanceDriversOf private readonly drivers: InstanceDrivers,
+    @Settings private readonly settings: Settings,
+    @Inject(DriverFactsService) private readonly driverFacts: DriverFactsService,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  /** Whether this member can have instances of a type at all. @throws Fault `invalid` */
+  runnable(type: InstanceType): Promise<void> {
+    return this.driverFacts.requireType(type);
+  }
+
+  /** @throws Fault */
+  profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {}, held = {} }: Known = {}): void {
+    validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
+    refuseUnsupported(changedValues(parts.config, stored));
+    requireUsableMemory('', parts.config, stored);
+    validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
+    this.requireValidAcls(project, parts.devices, existing);
+  }
+
+  /** @throws Fault */
+  instance(type: InstanceType, given: Layers, project: string, known: Known = {}): void {
+    checkConfig(type, given, known);
+    this.devices(type, given, project, known);
+  }
+
+  /** As {@link instance}, saying which of the two is invalid, as Incus does for an edit. @throws Fault */
+  change(type: InstanceType, given: Layers, project: string, known: Known): void {
+    naming('Invalid config', () => checkConfig(type, given, known));
+    naming('Invalid devices', () => this.devices(type, given, project, known));
+  }
+
+  private devices(type: InstanceType, given: Layers, project: string, known: Known): void {
+    const { devices: existing = {}, held = {}, hasSameDevices, isArriving = false } = known;
+    if (hasSameDevices === true) return;
+    validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing, stored: held, isArriving });
+    if (type === 'virtual-machine' && !isArriving)
+      for (const [name, disk] of devicesOfType(given.expanded.devices, 'disk'))
+        for (const key of ['size', 'size.state'])
+          if (disk[key] !== existing[name]?.[key])
+            naming(`Device validation failed for ${quote(name)}`, () => requireUsableDiskSize(key, disk[key]));
+    this.refuseForwarded(given.expanded.devices);
+    this.requireValidAcls(project, given.expanded.devices, existing);
+    for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
+      naming(`Device validation failed for ${quote(device)}`, () =>
+        this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, held[device])),
+      );
+  }
+
+  private requireValidAcls(project: string, devices: DevicesMap, existing: DevicesMap): void {
+    for (const [device, { 'security.acls': acls }] of devicesOfType(devices, 'nic'))
+      if (acls)
+        naming(`Device validation failed for ${quote(device)}`, () =>
+          this.store.readNow((view) =>
+            requireKnownPeers(view, effectiveProject(view, project, 'networks'), acls, existing[device]?.['security.acls']),
+          ),
+        );
+  }
+
+  private refuseForwarded(devices: DevicesMap): void {
+    for (const [name, device] of Object.entries(devices)) {
+      const address = this.store.readNow((view) => forwardInTheWay(view, device));
+      if (address !== undefined) throw invalid(`Listen address ${quote(address)} of device ${quote(name)} belongs to a network forward`);
+    }
+  }
+
+  /** Every member has to know the keys and device options that are new in `parts`. @throws Fault `invalid` */
+  knownToMembers(parts: Parts, { config = {}, devices = {} }: Pick<Known, 'config' | 'devices'> = {}): Promise<void> {
+    return requireKnownToMembers(this.peers, config, parts.config, { before: devices, after: parts.devices });
+  }
+
+  /** What takes time: long documents, what only a driver can judge, with a program, and what other members know. @throws Fault `invalid` */
+  async raw(parts: Parts, known: Pick<Known, 'config' | 'devices' | 'isArriving'> = {}): Promise<void> {
+    await this.knownToMembers(parts, known);
+    const config = changedValues(parts.config, known.config);
+    for (const { key, text } of known.isArriving === true ? [] : yamlDocuments(config)) {
+      const problem = text.length > SHORT_DOCUMENT_MAX ? await readDocument('yamlError', text) : undefined;
+      if (problem !== undefined) throw invalid(problem, { key });
+    }
+    checkStartScriptlet(config);
+    const objection = await rulesError(rawRules(config));
+    if (objection !== undefined) throw invalid(`Invalid raw.apparmor: ${objection}`, { key: 'raw.apparmor' });
+    const text = config['raw.lxc'] ?? '';
+    const driver = this.drivers.get('container');
+    if (text === '' || driver === undefined || !canCheckRawConfig(driver)) return;
+    const error = await driver.rawConfigError(text);
+    if (error !== undefined) throw invalid(error);
+  }
+
+  private context(instanceType: DeviceContext['instanceType'], project: string): DeviceContext {
+    return {
+      instanceType,
+      project: 'default',
+      // Profiles may hold devices of both types, and nothing in them has to be supported.
+      supported: SUPPORTED_DEVICES[instanceType || 'container'],
+      unsupportedOptions: UNSUPPORTED_OPTIONS[instanceType || 'container'],
+      hostDevices: this.settings.paths.hostDevices,
+      findNetwork: (name) => this.network(project, name),
+      aclsError: (list, network) => this.aclsError(project, list, network?.type),
+      isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false,
+    };
+  }
+
+  /** Access lists are those of the project whose networks the instance's project uses. */
+  private aclsError(project: string, list: string, type?: string): string | undefined {
+    try {
+      this.store.readNow((view) => namedAcls(view, effectiveProject(view, project, 'networks'), list, type));
+      return undefined;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  /** Of the project whose networks are used, else of the default project, where bridges are. */
+  private network(project: string, name: string): NetworkFacts | undefined {
+    const row = this.store.readNow((view) =>
+      view.get<{ name: string; type: number; state: number; config: string }>(
+        `SELECT n.name, n.type, n.state, (SELECT json_group_object(key, value) FROM networks_config WHERE network_id = n.id) AS config
+         FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name IN (?, 'default') AND n.name = ?
+         ORDER BY p.name = 'default' LIMIT 1`,
+        effectiveProject(view, project, 'networks'),
+        name,
+      ),
+    );
+    if (row === undefined) return undefined;
+    const status = ['Pending', 'Created', 'Errored'][row.state] ?? 'Unknown';
+    return { name: row.name, type: networkTypeOf(row.type), status, config: JSON.parse(row.config) as ConfigMap };
+  }
+}
+
+function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, isArriving }: Known): void {
+  validateInstanceConfig(type, given.own.config, { isExpanded: false, stored, ...(isArriving === true ? {} : { yamlError }) });
+  // Documents of profiles were checked when they were written.
+  validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
+  refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
+  if (isArriving !== true) requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
+}
+
+function naming(wrong: string, check: () => void): void {
+  try {
+    check();
+  } catch (error) {
+    // What is not implemented is not wrong.
+    throw error instanceof Fault && error.kind === 'invalid' ? faultFrom(wrong, error) : error;
+  }
+}
+
+/** @param type Default: of any. */
+function refuseUnsupported(config: ConfigMap, type?: InstanceType): void {
+  const unsupported = [...UNSUPPORTED_KEYS, ...(type === 'container' ? UNSUPPORTED_KEYS_OF_CONTAINERS : [])];
+  for (const [key, value] of Object.entries(config)) {
+    if (!HARMLESS.has(value) && unsupported.some((pattern) => pattern.test(key)))
+      throw notImplemented(`configuration key "${key}"${needs(key)}`);
+    if (type === 'container' && UNSUPPORTED_VALUES_OF_CONTAINERS[key]?.includes(value) === true)
+      throw notImplemented(`configuration key "${key}" with value "${value}"`);
+  }
+}
+
+function needs(key: string): string {
+  const [, needed] = HARDWARE_OF_KEYS.find(([pattern]) => pattern.test(key)) ?? [];
+  return needed === undefined ? '' : `, which needs ${needed}`;
+}
+
+/** Keys that can be set, so that a configuration can be prepared, but with which nothing can be started yet. */
+const UNSUPPORTED_IN_A_RUN: readonly RegExp[] = [/^security\.syscalls\.intercept\./];
+
+/** Whether a key that exists does something. */
+export const isSupportedKey = (key: string): boolean =>
+  ![...UNSUPPORTED_KEYS, ...UNSUPPORTED_IN_A_RUN].some((pattern) => pattern.test(key));
+
+/** @throws Fault `not-implemented` */
+export function refuseUnsupportedRun(config: ConfigMap): void {
+  for (const [key, value] of Object.entries(config)) {
+    if (!HARMLESS.has(value) && UNSUPPORTED_IN_A_RUN.some((pattern) => pattern.test(key)))
+      throw notImplemented(`starting with configuration key "${key}"`);
+  }
+}
+
+/** Long ones are the business of {@link ConfigChecks.raw}. */
+const yamlError = (text: string): string | undefined => (text.length > SHORT_DOCUMENT_MAX ? undefined : READERS.yamlError(text));

@@ -1,0 +1,30 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { Fault, notImplemented } from '@incus/base/fault.js';
+import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+
+/** What a snapshot from a backup or from another server becomes part of. */
+export interface Destination {
+  readonly type: InstanceType;
+  readonly projectConfig: ConfigMap;
+}
+
+/**
+ * Whether the memory in such a snapshot can be restored. Not in restricted projects: saved memory decides the size of its machine,
+ * whatever the limits are.
+ * @throws Fault `not-implemented` for the memory of a container
+ */
+export function staysStateful({ stateful }: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
+  if (stateful && INSTANCE_TYPES[type].sharesKernel) throw notImplemented('stateful snapshots (CRIU)');
+  return stateful && !isTrue(projectConfig['restricted']);
+}
+
+/** The same rule for a live migration from a different server. @throws Fault `forbidden` */
+export function requireForeignMemory({ name, config }: { readonly name: string; readonly config: ConfigMap }): void {
+  if (isTrue(config['restricted']))
+    throw new Fault(
+      'forbidden',
+      `Restricted project "${name}" does not accept the memory of a VM from a different server. Use --stateless`,
+    );
+}

@@ -1,0 +1,13 @@
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { AnnouncedEvent } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+
+/** A lifecycle event about an instance. */
+export const eventOf = (
+  caller: Caller | undefined,
+  action: string,
+  instance: Pick<InstanceRecord, 'project' | 'name'>,
+  context: Readonly<Record<string, unknown>> = {},
+): AnnouncedEvent =>
+  lifecycleEvent(caller, { action, path: ['instances', instance.name], project: instance.project, name: instance.name, context });

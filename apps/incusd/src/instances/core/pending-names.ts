@@ -1,0 +1,31 @@
+import { Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { StoreOf } from '../../store.port.js';
+import { randomName } from './random-name.js';
+
+/** Names of instances that are being created right now, by whatever means: a second request for one is refused at once. */
+@Injectable()
+export class PendingNames {
+  private readonly pending = new Set<string>();
+
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /** @returns What gives the name up again, once the instance exists or has failed to. @throws Fault `conflict` */
+  reserve(project: string, name: string): () => void {
+    const reserved = `${project}/${name}`;
+    if (this.pending.has(reserved)) throw conflict(`Instance "${name}" already exists`);
+    this.pending.add(reserved);
+    return () => void this.pending.delete(reserved);
+  }
+
+  /** A random name that nobody has. */
+  free(project: string): string {
+    for (;;) {
+      const name = randomName();
+      const exists = this.store.readNow((view) => findInstance(view, project, name)) !== undefined;
+      if (!exists && !this.pending.has(`${project}/${name}`)) return name;
+    }
+  }
+}

@@ -1,0 +1,77 @@
+import { Injectable } from '@nestjs/common';
+import { architectureId, architectureOf, supportedArchitectures } from '@incus/api/values/architecture.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { countInstancesByMember } from '@incus/db/repositories/cluster-groups.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
+import { poolsByMember } from '@incus/db/repositories/storage-pools.repository.js';
+import { membersWarning } from '@incus/db/repositories/warnings.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { devicesOfType } from './instance-spec.js';
+import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
+
+/** The group that somebody placed an instance in: it stays in there when it moves by itself. */
+export const GROUP_KEY = 'volatile.cluster.group';
+
+/** What the placement planner is told: members as they are, and what an instance needs of one. */
+@Injectable()
+export class PlacementFacts {
+  constructor(
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  candidates(view: View): Candidate[] {
+    const counts = countInstancesByMember(view);
+    const pools = poolsByMember(view);
+    const full = membersWarning(view, 'diskFull');
+    const networks = new Map<string, Set<string>>();
+    for (const { project, name, members } of listNetworks(view, this.thisMember.name, undefined)) {
+      for (const member of members) {
+        if (member.state !== 'created') continue;
+        networks.set(member.name, (networks.get(member.name) ?? new Set()).add(networkKey(project, name)));
+      }
+    }
+    return listNodes(view).map((node) => ({
+      name: node.name,
+      unavailable: this.unavailability(node, full),
+      scheduler: node.config['scheduler.instance'] ?? 'all',
+      groups: node.groups,
+      architectures: supportedArchitectures(architectureOf(node.arch)).map(architectureId),
+      instanceCount: counts.get(node.id) ?? 0,
+      pools: pools.get(node.id) ?? new Set(),
+      networks: networks.get(node.name) ?? new Set(),
+    }));
+  }
+
+  /** Pools and networks that nobody has are left out: whoever creates the instance tells of them in better words. */
+  wish(
+    view: View,
+    project: string,
+    needs: { readonly devices: DevicesMap; readonly architectures: readonly number[] | undefined; readonly group: string },
+  ): Wish {
+    const known = new Set([...poolsByMember(view).values()].flatMap((names) => [...names]));
+    const pools = devicesOfType(needs.devices, 'disk').map(([, device]) => device['pool'] ?? '');
+    const networkProject = effectiveProject(view, project, 'networks');
+    const existing = new Set(listNetworks(view, this.thisMember.name, networkProject).map((network) => network.name));
+    const networks = devicesOfType(needs.devices, 'nic').map(([, device]) => device['network'] ?? '');
+    return {
+      group: needs.group,
+      allowedGroups: allowedGroups(getProject(view, project).config),
+      architectures: needs.architectures,
+      pools: pools.filter((name) => known.has(name)),
+      networks: networks.filter((name) => existing.has(name)).map((name) => networkKey(networkProject, name)),
+    };
+  }
+
+  private unavailability(node: NodeRecord, full: ReadonlySet<number>): string | undefined {
+    if (node.state === 'pending') return 'is still joining';
+    if (node.state !== 'created') return `is ${node.state}`;
+    if (!this.peers.isReachable(node)) return 'cannot be reached';
+    return full.has(node.id) || this.peers.isFull(node) ? 'has a full disk' : undefined;
+  }
+}

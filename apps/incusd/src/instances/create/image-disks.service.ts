@@ -1,0 +1,65 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom, invalid } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
+import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import { demandInProject } from '../../access/authorizer.js';
+import type { Caller } from '../../access/caller.js';
+import type { Operation } from '../../operations/operation.js';
+import { stepProgress } from '../../operations/step-progress.js';
+import { StorageVolumesService } from '../../storage/storage-volumes.service.js';
+import { VolumeImportService } from '../../storage/volume-backups/volume-import.service.js';
+
+/** The boot disk is the first. */
+const deviceName = (index: number): string => `image-disk${index + 2}`;
+
+/** The further disks of an image that the VM has no device for. A device of that name takes the place of the disk. */
+async function unclaimedDisks(files: ImageFiles, devices: DevicesMap) {
+  const disks = await furtherDisksOf(files);
+  return disks.map((disk, index) => ({ disk, number: index + 2, device: deviceName(index) })).filter(({ device }) => !(device in devices));
+}
+
+/** A rebuild replaces the root disk only. @throws Fault `invalid` if the VM would lack a disk of the image */
+export async function requireImageDisks(files: ImageFiles, instance: string, devices: DevicesMap): Promise<void> {
+  const [missing] = await unclaimedDisks(files, devices);
+  if (missing === undefined) return;
+  throw invalid(
+    `The image has further disks, which a rebuild does not create. Create a new instance, or do without the disk: incus config device add ${instance} ${missing.device} none`,
+  );
+}
+
+/** Makes custom block volumes of the further disks of an image, which came from an OVA. */
+@Injectable()
+export class ImageDisks {
+  constructor(
+    @Inject(VolumeImportService) private readonly imports: VolumeImportService,
+    @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
+  ) {}
+
+  /** @param vm `pool` is that of its root disk. @returns The devices that attach the new volumes */
+  async create(
+    caller: Caller,
+    files: ImageFiles,
+    vm: { readonly name: string; readonly pool: string; readonly devices: DevicesMap },
+    { undo, operation, signal }: { readonly undo: Undo; readonly operation: Operation; readonly signal: AbortSignal },
+  ): Promise<DevicesMap> {
+    const { pool } = vm;
+    const devices: Record<string, Record<string, string>> = {};
+    const show = stepProgress(operation, 'create_instance_from_image_unpack_progress');
+    for (const { disk, number, device } of await unclaimedDisks(files, vm.devices)) {
+      try {
+        demandInProject(caller, 'can_create_storage_volumes', caller.project);
+        const name = this.imports.freeName(caller, pool, `${vm.name}-disk${number}`);
+        const onProgress = (share: number): void => show(`Unpacking disk ${number}`, share);
+        await this.imports.createFromDisk(caller, { pool, name }, disk, { onProgress, signal });
+        undo.add(`remove the volume ${quote(name)}`, () => this.volumes.remove(caller, { pool, type: 'custom', name }));
+        devices[device] = { type: 'disk', pool, source: name };
+      } catch (error) {
+        throw faultFrom(`Failed to create a volume for disk ${number} of the image`, error);
+      }
+    }
+    return devices;
+  }
+}

@@ -1,0 +1,32 @@
+import { formatByteSize } from '@incus/api/values/units.js';
+import type { ProgressReport } from '@incus/drivers/storage/driver.js';
+import type { Operation } from '../../operations/operation.js';
+
+/** Clients redraw a line for every change: a few a second is what an eye can follow. */
+const PROGRESS_INTERVAL_MS = 250;
+
+/** Tells clients how far an image is unpacked, as the contract words it. */
+export function unpackProgressOn(operation: Pick<Operation, 'updateMetadata'>): (report: ProgressReport) => void {
+  let announcedAtMs = Date.now();
+  let isReadWhole = false;
+  return (report) => {
+    const nowMs = Date.now();
+    // That all of the image was read is told at once, and once: files of it are still being written then.
+    const isNews = report.percent === 100 && !isReadWhole;
+    if (nowMs - announcedAtMs < PROGRESS_INTERVAL_MS && !isNews) return;
+    announcedAtMs = nowMs;
+    isReadWhole = report.percent === 100;
+    operation.updateMetadata(unpackProgress(report));
+  };
+}
+
+function unpackProgress({ percent, bytesPerSecond }: ProgressReport): Record<string, unknown> {
+  const speed = Math.round(bytesPerSecond);
+  const perSecond = `${formatByteSize(speed)}/s`;
+  const text = percent === undefined ? perSecond : `${Math.round(percent)}%${speed > 0 ? ` (${perSecond})` : ''}`;
+  const share = percent === undefined ? {} : { percent: String(Math.round(percent)) };
+  return {
+    create_instance_from_image_unpack_progress: `Unpacking image: ${text}`,
+    progress: { ...share, speed: String(speed), stage: 'create_instance_from_image_unpack' },
+  };
+}

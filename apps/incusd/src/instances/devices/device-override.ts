@@ -1,0 +1,20 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { findInstanceById, updateInstance } from '@incus/db/repositories/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { eventOf } from '../core/instance-events.js';
+
+/**
+ * Stores a fact about a device in its options. A device of a profile is overridden, so that the other users of the profile keep
+ * theirs. Must be called inside the instance's turn.
+ */
+export async function setDeviceOption(store: Store, id: number, name: string, options: ConfigMap): Promise<void> {
+  await store.transaction(async (tx) => {
+    const instance = findInstanceById(tx, id);
+    const device = instance?.expandedDevices[name];
+    if (instance === undefined || device === undefined) return;
+    const devices = { ...instance.devices, [name]: { ...device, ...options } };
+    await updateInstance(tx, id, effectiveProject(tx, instance.project, 'profiles'), { ...instance, devices });
+    tx.emit(eventOf(undefined, 'instance-updated', instance));
+  });
+}

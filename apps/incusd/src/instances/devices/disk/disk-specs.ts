@@ -1,0 +1,193 @@
+import { constants } from 'node:fs';
+import { open, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
+import { diskLimits } from '@incus/api/devices/disk-limits.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { parseRawIdmap } from '@incus/api/values/raw-idmap.js';
+import type { DiskSpec } from '@incus/drivers/instance/disk.js';
+import type { MountSpec } from '@incus/drivers/instance/driver.js';
+import { diskIn } from '@incus/drivers/disk/disk-file.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { statSource } from '../host/disk-sources.js';
+import { HostSources } from '../host/host-sources.js';
+import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
+import { type DeviceEntry, attachedDisks, isDiskRequired, rootDisk } from '../../core/instance-spec.js';
+
+/** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
+export interface VmDisks {
+  readonly disks: readonly DiskSpec[];
+  readonly mounts: readonly MountSpec[];
+}
+
+type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
+
+/** With equal priorities the root disk boots before everything else. */
+const ROOT_PRIORITY = '1';
+
+/** File systems on which direct access to images is slow or unsafe, by the magic number of statfs(2): btrfs and ZFS. */
+const CACHED_FILE_SYSTEMS = new Set([0x9123683e, 0x2fc12fc1]);
+
+/** Turns the disk devices of a virtual machine into what its driver needs. */
+@Injectable()
+export class DiskSpecs {
+  constructor(
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @Inject(HostSources) private readonly host: HostSources,
+  ) {}
+
+  /** @param volumePath Directory of the instance's own volume. @throws Fault naming the device */
+  async of(instance: InstanceRecord, volumePath: string): Promise<VmDisks> {
+    const [rootName, root] = rootDisk(instance.expandedDevices);
+    const disk = await diskIn(volumePath);
+    if (disk === undefined) throw invalid(`Failed to start device ${quote(rootName)}: The volume has no disk`);
+    const disks = [
+      await diskOf([rootName, { 'boot.priority': ROOT_PRIORITY, ...root }], {
+        source: { path: disk },
+        isOwn: true,
+        kind: 'disk',
+        readonly: isTrue(root['readonly']),
+      }),
+    ];
+    const mounts: MountSpec[] = [];
+    for (const entry of attachedDisks(instance.expandedDevices)) {
+      const found = await this.sourceOf(instance, entry);
+      if (found === undefined) continue;
+      if ('folder' in found) mounts.push(found.folder);
+      else disks.push(await diskOf(entry, found));
+    }
+    return { disks, mounts };
+  }
+
+  /** Undefined: it is missing, and the instance may start without it. */
+  private async sourceOf(
+    instance: InstanceRecord,
+    [name, device]: DeviceEntry,
+  ): Promise<Source | { readonly folder: MountSpec } | undefined> {
+    const { source = '', pool = '' } = device;
+    const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
+    const readonly = isTrue(device['readonly']);
+    if (source === 'agent:config') return { source: { made: 'agent' }, kind: 'cdrom', readonly: true };
+    if (source === 'cloud-init:config') return { source: { made: 'cloud-init' }, kind: 'cdrom', readonly: true };
+    if (pool !== '') {
+      const [volume = '', ...inside] = source.split('/');
+      const { path, content } = await this.volumes.custom(pool, instance.project, volume);
+      if (content === 'filesystem') {
+        const part = inside.length === 0 ? { source: path } : this.host.part(instance, name, path, inside.join('/'));
+        return { folder: folderOf([name, device], part, fail) };
+      }
+      const isDisc = content === 'iso';
+      const disk = await diskIn(path);
+      if (disk === undefined) throw fail('The volume has no disk');
+      return { source: { path: disk }, isVolume: true, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
+    }
+    if (!source.startsWith('/')) throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device ${quote(name)})`);
+    const found = await statSource(name, source);
+    if (found === undefined) {
+      if (!isDiskRequired(device)) return undefined;
+      throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`);
+    }
+    const confined = this.host.confined(instance, name, device);
+    if (found.isDirectory()) return { folder: folderOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
+    if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a folder, a disk image or a block device');
+    // Its user could exchange the file between this check and the start.
+    if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');
+    const isDisc = source.toLowerCase().endsWith('.iso');
+    return { source: { path: source }, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
+  }
+}
+
+/** Folders of the host show the ids of `raw.idmap` only. */
+function ownersOf({ expandedConfig }: InstanceRecord): Pick<MountSpec, 'owners'> {
+  const entries = parseRawIdmap(expandedConfig['raw.idmap'] ?? '');
+  return entries.length === 0 ? {} : { owners: mergeRawIdmap([], entries) };
+}
+
+function threadsOf(device: DeviceEntry[1]): { readonly threads?: number } {
+  const threads = Number(device['io.threads'] || '0');
+  return threads === 0 ? {} : { threads };
+}
+
+const FOLDER_BUSES = ['auto', '9p', 'virtiofs'] as const;
+const FOLDER_CACHES = ['none', 'metadata', 'unsafe'] as const;
+const DISK_BUSES: readonly DiskSpec['bus'][] = ['virtio-scsi', 'virtio-blk', 'nvme', 'usb'];
+const DISK_CACHES: readonly DiskSpec['cache'][] = ['none', 'writeback', 'unsafe'];
+
+function folderOf(
+  [name, device]: DeviceEntry,
+  from: Pick<MountSpec, 'source' | 'made' | 'owners'>,
+  fail: (why: string) => Error,
+): MountSpec {
+  if (!device['path']) throw fail('Missing mount "path" setting');
+  const bus = FOLDER_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
+  const cache = FOLDER_CACHES.find((one) => one === device['io.cache']);
+  if (bus === undefined) throw fail(`Folders cannot be shared by ${quote(device['io.bus'] ?? '')}`);
+  if (device['io.cache'] === 'writeback') throw fail('"writeback" is a cache mode of disks, not of folders');
+  return {
+    device: name,
+    ...from,
+    target: join('/', device['path']),
+    readonly: isTrue(device['readonly']),
+    recursive: isTrue(device['recursive']),
+    isFile: false,
+    idmapped: false,
+    options: [],
+    ...(bus === 'auto' ? {} : { bus }),
+    ...(cache === undefined ? {} : { cache }),
+    ...threadsOf(device),
+  };
+}
+
+async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSpec> {
+  const fail = (option: string): Error =>
+    invalid(`Failed to start device ${quote(name)}: ${option} ${quote(device[option] ?? '')} is for shared folders only`);
+  const bus = DISK_BUSES.find((one) => one === (device['io.bus'] || 'virtio-scsi'));
+  if (bus === undefined) throw fail('io.bus');
+  const cache = device['io.cache'] ? DISK_CACHES.find((one) => one === device['io.cache']) : await cacheFor(name, from.source);
+  if (cache === undefined) throw fail('io.cache');
+  const threads = threadsOf(device);
+  if ('threads' in threads && bus !== 'virtio-blk')
+    throw invalid(`Failed to start device ${quote(name)}: io.threads needs io.bus=virtio-blk`);
+  const wwn = device['wwn'] ? { wwn: device['wwn'] } : {};
+  return {
+    device: name,
+    ...from,
+    ...threads,
+    ...wwn,
+    bus,
+    cache,
+    bootPriority: Number(device['boot.priority'] || '0'),
+    limits: limitsOf(device),
+  };
+}
+
+/** Empty: none. */
+export function limitsOf(device: DeviceEntry[1]): DiskSpec['limits'] {
+  const { read, write } = diskLimits(device);
+  return {
+    ...(read.bytes ? { readBytesPerSecond: read.bytes } : {}),
+    ...(read.operations ? { readsPerSecond: read.operations } : {}),
+    ...(write.bytes ? { writtenBytesPerSecond: write.bytes } : {}),
+    ...(write.operations ? { writesPerSecond: write.operations } : {}),
+  };
+}
+
+/** Past the host's cache where its file system can do that well. */
+async function cacheFor(device: string, source: DiskSpec['source']): Promise<DiskSpec['cache']> {
+  if ('made' in source) return 'writeback';
+  const found = await stat(source.path).catch((error: unknown) => {
+    throw faultFrom(`Failed to start device ${quote(device)}: Cannot use its source`, error);
+  });
+  if (found.isBlockDevice()) return 'none';
+  if (CACHED_FILE_SYSTEMS.has((await statfs(source.path)).type)) return 'writeback';
+  try {
+    const handle = await open(source.path, constants.O_RDONLY | constants.O_DIRECT);
+    await handle.close();
+    return 'none';
+  } catch {
+    // A best-effort probe for direct I/O. QEMU reports a file that cannot be opened at all.
+    return 'writeback';
+  }
+}

@@ -1,0 +1,65 @@
+import { invalid } from '@incus/base/fault.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
+import type { DeviceFile } from '@incus/drivers/host/devices/device-file.js';
+import { findGpuCards, gpuFiles } from '@incus/drivers/host/devices/gpu-cards.js';
+import { findUdevFiles } from '@incus/drivers/host/devices/udev-files.js';
+import { findUsbDevices } from '@incus/drivers/host/devices/usb-devices.js';
+import type { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
+import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { PciSpec, UsbSpec } from '@incus/drivers/instance/host-device.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { type DeviceEntry, devicesOfType, interfaces } from '../../core/instance-spec.js';
+
+type Devices = InstanceRecord['expandedDevices'];
+
+/** Devices of containers that stand for whatever the host has of a kind. */
+export const hardwareDevices = (devices: Devices): DeviceEntry[] =>
+  ['usb', 'unix-hotplug', 'gpu'].flatMap((type) => devicesOfType(devices, type));
+
+/** Whether hardware may come to the instance, or go, while it runs. */
+export const followsHardware = (devices: Devices): boolean =>
+  devicesOfType(devices, 'usb').length + devicesOfType(devices, 'unix-hotplug').length > 0;
+
+/** Device files of the host that such a device means now. @throws Fault `invalid` when one is required and missing */
+export async function hardwareFiles(tree: SysTree, [name, device]: DeviceEntry): Promise<DeviceFile[]> {
+  if (device['type'] === 'gpu') {
+    const cards = await findGpuCards(tree, device);
+    if (cards.length === 0) throw missing(name, 'graphics card');
+    return gpuFiles(tree, cards);
+  }
+  const files = device['type'] === 'usb' ? (await findUsbDevices(tree, device)).map(({ file }) => file) : await findUdevFiles(tree, device);
+  if (files.length === 0 && isTrue(device['required'])) throw missing(name, 'device');
+  return isFalse(device['attached']) ? [] : files;
+}
+
+/** Hardware of the host for a virtual machine. @throws Fault `invalid` naming the device */
+export async function machineHardware(
+  tree: SysTree,
+  { expandedDevices: devices, expandedConfig: config }: Pick<InstanceRecord, 'expandedDevices' | 'expandedConfig'>,
+): Promise<Pick<InstanceSpec, 'usbs' | 'pcis'>> {
+  const usbs = (await Promise.all(devicesOfType(devices, 'usb').map((entry) => usbSpecs(tree, entry)))).flat();
+  const pcis = [...devicesOfType(devices, 'pci'), ...devicesOfType(devices, 'gpu')].map(pciSpec);
+  const passed = interfaces(devices).filter(([, { nictype }]) => nictype === 'physical' || nictype === 'sriov');
+  const [first] = [...['usb', 'pci', 'gpu'].flatMap((type) => devicesOfType(devices, type)), ...passed].map(([name]) => name);
+  if (first !== undefined && isTrue(config['migration.stateful']))
+    throw invalid(`Failed to start device ${quote(first)}: Hardware of the host cannot be used when migration.stateful is enabled`);
+  return { ...(usbs.length === 0 ? {} : { usbs }), ...(pcis.length === 0 ? {} : { pcis }) };
+}
+
+async function usbSpecs(tree: SysTree, [name, device]: DeviceEntry): Promise<UsbSpec[]> {
+  const found = (await findUsbDevices(tree, device)).filter(({ isHub }) => !isHub);
+  if (found.length === 0 && isTrue(device['required'])) throw missing(name, 'device');
+  if (isFalse(device['attached'])) return [];
+  return found.map(({ bus, address, file }) => ({ device: name, place: `${bus}-${address}`, path: file.path }));
+}
+
+const CARD_KINDS: Readonly<Record<string, PciSpec['kind']>> = { sriov: 'card-function', mdev: 'card-part' };
+
+const pciSpec = ([device, wanted]: DeviceEntry): PciSpec => ({
+  device,
+  kind: wanted['type'] === 'pci' ? 'function' : (CARD_KINDS[wanted['gputype'] ?? ''] ?? 'card'),
+  wanted,
+});
+
+const missing = (name: string, what: string): Error =>
+  invalid(`Failed to start device ${quote(name)}: The host has no such ${what}: see "incus info --resources"`);

@@ -1,0 +1,157 @@
+import { join, relative } from 'node:path';
+import { Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { isTrue, isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
+import { allowedDiskParent } from '@incus/api/projects/project-restrictions.js';
+import { nodeMount, withShadows } from '@incus/drivers/instance/device-node.js';
+import type { IdRange, MountSpec } from '@incus/drivers/instance/driver.js';
+import type { DeviceNode, MadeSource } from '@incus/drivers/instance/made-source.js';
+import { deviceNumber } from '@incus/drivers/host/device-number.js';
+import { infinibandFiles } from '@incus/drivers/host/devices/infiniband-files.js';
+import { madeNodes } from '@incus/drivers/instance/lxc/made-sources.js';
+import { UDEV_DATA } from '@incus/drivers/host/devices/udev-files.js';
+import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { Settings } from '../../../config/settings.js';
+import { StoreOf } from '../../../store.port.js';
+import { followsHardware, hardwareDevices, hardwareFiles } from './host-hardware.js';
+import { type DeviceEntry, devicesOfType, instanceKey } from '../../core/instance-spec.js';
+import { statSource } from './disk-sources.js';
+
+type Instance = Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices' | 'expandedConfig'>;
+
+const DEFAULT_MODE = 0o660;
+
+/**
+ * Device files of the host whose arrival and removal change a running instance. For hardware that is chosen by vendor, product or
+ * serial number this is udev's folder, with a slash at the end.
+ */
+export const awaitedDevices = (devices: InstanceRecord['expandedDevices'], hardware: string): string[] => [
+  ...unixDevices(devices).flatMap(([, device]) => (isTrueOrEmpty(device['required']) ? [] : [sourceOf(device)])),
+  ...(followsHardware(devices) ? [`${hardware}${UDEV_DATA}/`] : []),
+];
+
+const unixDevices = (devices: InstanceRecord['expandedDevices']): DeviceEntry[] => [
+  ...devicesOfType(devices, 'unix-char'),
+  ...devicesOfType(devices, 'unix-block'),
+];
+
+const sourceOf = (device: Readonly<Record<string, string>>): string => device['source'] || device['path'] || '';
+
+/** What instances get of the host's files: devices, and folders that projects are restricted to. */
+@Injectable()
+export class HostSources {
+  readonly hardware: SysTree;
+
+  constructor(
+    @Settings private readonly settings: Settings,
+    @StoreOf private readonly store: Store,
+  ) {
+    this.hardware = new SysTree(settings.paths.hardware);
+  }
+
+  /** Device files of an instance. @throws Fault `invalid` naming a device that is required and missing, or another kind of file */
+  async nodes(instance: Instance, idmap: readonly IdRange[]): Promise<MountSpec[]> {
+    const mounts = await Promise.all(unixDevices(instance.expandedDevices).map((entry) => this.node(instance, idmap, entry)));
+    const found = await Promise.all(hardwareDevices(instance.expandedDevices).map((entry) => this.found(instance, idmap, entry)));
+    const ports = await Promise.all(
+      devicesOfType(instance.expandedDevices, 'infiniband').map((entry) => this.infiniband(instance, idmap, entry)),
+    );
+    return withShadows([...mounts.filter((mount) => mount !== undefined), ...found.flat(), ...ports.flat()]);
+  }
+
+  /** Device files of an InfiniBand port. While the instance has the interface, only its files tell what they are. */
+  private async infiniband(instance: Instance, idmap: readonly IdRange[], [name, device]: DeviceEntry): Promise<MountSpec[]> {
+    const { parent = '', nictype } = device;
+    const port = nictype === 'sriov' ? (instance.expandedConfig[`volatile.${name}.host_name`] ?? '') : parent;
+    const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
+    const files = await infinibandFiles(this.hardware, port);
+    if (files?.length === 0) throw fail(`Interface ${quote(port)} has no device files. Load the kernel modules ib_umad and ib_uverbs`);
+    if (files !== undefined)
+      return files.map(({ path, ...node }) => nodeMount(this.directoryOf(instance), name, path, { ...node, ...rightsOf(idmap, {}) }));
+    const present = (await madeNodes(this.directoryOf(instance))).filter(({ device: owner }) => owner === name);
+    if (present.length === 0) throw fail(`Specified infiniband device ${quote(port || parent)} not found`);
+    return present;
+  }
+
+  /** Device files of hardware that is chosen by vendor, product or serial number. */
+  private async found(instance: Instance, idmap: readonly IdRange[], entry: DeviceEntry): Promise<MountSpec[]> {
+    const rights = rightsOf(idmap, entry[1]);
+    const files = await hardwareFiles(this.hardware, entry);
+    return files.map(({ path, ...node }) => nodeMount(this.directoryOf(instance), entry[0], path, { ...node, ...rights }));
+  }
+
+  /**
+   * Where a disk's source is taken from when links must not lead out of the folder it belongs to.
+   * @throws Fault `invalid` for what a restricted project may not have.
+   */
+  confined(instance: Instance, name: string, device: Readonly<Record<string, string>>): Pick<MountSpec, 'source' | 'made'> | undefined {
+    const source = device['source'] ?? '';
+    const parent = this.store.readNow((view) => allowedDiskParent(getProject(view, instance.project).config, source));
+    if (parent === '') return undefined;
+    if (parent === undefined) throw invalid(`Disk source path ${quote(source)} not allowed by project for disk ${quote(name)}`);
+    if (isTrue(device['shift'])) throw invalid('The "shift" property cannot be used with a restricted source path');
+    return this.part(instance, name, parent, relative(parent, source) || '.');
+  }
+
+  /** What `path` leads to below `directory`, made for one instance. */
+  part(instance: Instance, name: string, directory: string, path: string): Required<Pick<MountSpec, 'source' | 'made'>> {
+    const made: MadeSource = { kind: 'part', directory, path };
+    return { source: join(this.directoryOf(instance), `disk.${encodeURIComponent(name)}`), made };
+  }
+
+  /** The file system on a block device, mounted for one instance. */
+  filesystem(instance: Instance, name: string, blockDevice: string, readonly: boolean): Required<Pick<MountSpec, 'source' | 'made'>> {
+    const made: MadeSource = { kind: 'filesystem', blockDevice, readonly };
+    return { source: join(this.directoryOf(instance), `disk.${encodeURIComponent(name)}`), made };
+  }
+
+  private async node(instance: Instance, idmap: readonly IdRange[], [name, device]: DeviceEntry): Promise<MountSpec | undefined> {
+    const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
+    const source = sourceOf(device);
+    const { major = '', minor = '' } = device;
+    const type = device['type'] === 'unix-block' ? 'b' : 'c';
+    const found = await statSource(name, source).catch((error: Error) => {
+      // No device can be at such a path, so an optional one is absent.
+      const { code = '' } = error.cause as NodeJS.ErrnoException;
+      if (isTrueOrEmpty(device['required']) || !['ELOOP', 'ENAMETOOLONG'].includes(code)) throw error;
+      return undefined;
+    });
+    if (found === undefined && (major === '' || minor === '')) {
+      if (!isTrueOrEmpty(device['required'])) return undefined;
+      throw fail("The required device path doesn't exist and the major and minor settings are not specified");
+    }
+    if (found !== undefined && !(type === 'b' ? found.isBlockDevice() : found.isCharacterDevice())) {
+      // A folder on the way to a device that is still to come.
+      if (!isTrueOrEmpty(device['required'])) return undefined;
+      throw fail(`Path specified is not a ${device['type']} device`);
+    }
+    if ((major === '') !== (minor === '')) throw fail(`Both major and minor must be supplied for device: ${source}`);
+    const number = major === '' ? deviceNumber(found?.rdev ?? 0) : { major: Number(major), minor: Number(minor) };
+    return nodeMount(this.directoryOf(instance), name, device['path'] || source, { type, ...number, ...rightsOf(idmap, device) });
+  }
+
+  private directoryOf({ project, name }: Instance): string {
+    return join(this.settings.paths.devices, instanceKey(project, name));
+  }
+}
+
+/** Who may use a device file in the instance. */
+const rightsOf = (idmap: readonly IdRange[], { mode, uid, gid }: DeviceEntry[1]): Pick<DeviceNode, 'mode' | 'uid' | 'gid'> => ({
+  mode: mode ? Number.parseInt(mode, 8) : DEFAULT_MODE,
+  uid: hostId(idmap, 'uid', uid),
+  gid: hostId(idmap, 'gid', gid),
+});
+
+/** An id of the instance as the host has it. @throws Fault `invalid` for one it does not have */
+function hostId(idmap: readonly IdRange[], kind: 'uid' | 'gid', text: string | undefined): number {
+  const id = Number(text || '0');
+  if (idmap.length === 0) return id;
+  const isIn = (range: IdRange): boolean =>
+    (range.kind === kind || range.kind === 'both') && id >= range.containerId && id < range.containerId + range.count;
+  const range = idmap.find(isIn);
+  if (range === undefined) throw invalid(`The instance has no ${kind} ${id}`);
+  return range.hostId + id - range.containerId;
+}

@@ -1,0 +1,214 @@
+import { Injectable } from '@nestjs/common';
+import { faultFrom, invalid } from '@incus/base/fault.js';
+import { isFalse, isTrue, listItems, quote } from '@incus/api/values/go-text.js';
+import { isInterfaceName, isMac, optional } from '@incus/api/values/value-checks.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instance/driver.js';
+import type { NicReservation } from '@incus/drivers/network/driver.js';
+import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
+import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
+import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
+import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { portName } from '@incus/drivers/network/ovn/ovn-names.js';
+import { type NicAttachment, NicAttachments } from '../../../networks/nic-attachments.port.js';
+import { Settings } from '../../../config/settings.js';
+import { VirtualFunctionAllocator } from './virtual-function-allocator.js';
+import { attachedNics } from './attached-nics.js';
+import { nicLimits } from './nic-limits.js';
+import { reservation } from './nic-reservations.js';
+
+type Device = Readonly<Record<string, string>>;
+type Owner = Pick<InstanceRecord, 'project' | 'name' | 'expandedConfig' | 'expandedDevices'>;
+
+/** Kinds without an end on the host. */
+const WHOLE: ReadonlySet<string> = new Set(['macvlan', 'ipvlan', 'physical']);
+const KINDS: ReadonlySet<string> = new Set(['p2p', 'routed', ...WHOLE]);
+
+const isFunction = ({ nictype = '' }: Device): boolean => nictype === 'sriov';
+
+const isInfiniband = ({ type }: Device): boolean => type === 'infiniband';
+
+const kindOf = (nic: Device): NicSpec['kind'] => {
+  const { nictype = '' } = nic;
+  return isFunction(nic) ? 'physical' : KINDS.has(nictype) ? (nictype as NicSpec['kind']) : 'bridged';
+};
+
+/** Turns `nic` devices into what drivers need, looking up networks and interfaces of the host. */
+@Injectable()
+export class NicSpecs {
+  private readonly chooser: VirtualFunctionAllocator;
+
+  constructor(
+    @NicAttachments private readonly networks: NicAttachments,
+    @Settings settings: Settings,
+  ) {
+    this.chooser = new VirtualFunctionAllocator((parent) => freeFunctions(parent, new SysTree(settings.paths.hardware)));
+  }
+
+  /** Without looking anything up on the host: enough to talk about an interface that is there. */
+  known(instance: Owner, device: string, configured: Device, name: string): NicSpec {
+    const nic = this.networks.onHost(instance.project, configured);
+    const kind = kindOf(nic);
+    return {
+      ...{ device, kind, name, hostName: hostNameOf(instance, device, nic), hwaddr: hwaddrOf(instance, device, nic) },
+      ...{ parent: undefined, mtu: undefined, routes: [] },
+      ...(isFalse(nic['connected']) ? { isDisconnected: true } : {}),
+    };
+  }
+
+  /**
+   * Virtual functions of cards for the interfaces that are to be one, by device.
+   * @param isNamed Whether a device has one. @throws Fault naming the device
+   */
+  async functions({ project, expandedDevices }: Owner, isNamed: (device: string) => boolean): Promise<ReadonlyMap<string, string>> {
+    const chosen = new Map<string, string>();
+    for (const [device, configured] of attachedNics(expandedDevices)) {
+      const nic = this.networks.onHost(project, configured);
+      if (!isFunction(nic) || isNamed(device)) continue;
+      try {
+        chosen.set(device, await this.chooser.choose(nic['parent'] ?? ''));
+      } catch (error) {
+        throw faultFrom(`Failed to start device ${quote(device)}`, error);
+      }
+    }
+    return chosen;
+  }
+
+  /** @param name Inside of the instance. @throws Fault naming the device */
+  async complete(instance: Owner, device: string, configured: Device, name: string): Promise<NicSpec> {
+    const nic = this.networks.onHost(instance.project, configured);
+    const bus = nic['io.bus'] === 'usb' ? ({ bus: 'usb' } as const) : {};
+    const base = { ...this.known(instance, device, nic, name), ...bus, bootPriority: Number(nic['boot.priority'] || '0') };
+    return checked(await this.attached(instance, nic, { ...base, mtu: nic['mtu'] ? Number(nic['mtu']) : undefined }));
+  }
+
+  private async attached(instance: Owner, nic: Device, base: NicSpec): Promise<NicSpec> {
+    const routes = ROUTES.flatMap((option) => listItems(nic[option]));
+    if (isFunction(nic)) {
+      const { parent = '', vlan = '' } = nic;
+      const trust = nic['security.trusted'] ? { isTrusted: isTrue(nic['security.trusted']) } : {};
+      const virtualFunction = { parent, vlan: Number(vlan || '0'), isFiltered: isTrue(nic['security.mac_filtering']), ...trust };
+      return { ...base, ...portAddressOf(nic), parent: base.hostName, virtualFunction };
+    }
+    if (WHOLE.has(base.kind)) {
+      const mode = nic['mode'] || (base.kind === 'ipvlan' ? 'l3s' : 'bridge');
+      const parent = await parentOf(nic);
+      const routed = base.kind === 'ipvlan' ? { routed: routedAddresses(nic, mode === 'l3s' ? parent.parent : undefined) } : {};
+      return { ...base, ...parent, ...portAddressOf(nic), ...(base.kind === 'physical' ? {} : { mode }), ...routed };
+    }
+    const limits = nicLimits(nic);
+    if (base.kind === 'p2p') return { ...base, limits, routes };
+    if (base.kind === 'routed') {
+      const { parent, parentVlan } = nic['parent'] ? await parentOf(nic) : { parent: undefined, parentVlan: undefined };
+      return { ...base, limits, ...(parentVlan === undefined ? {} : { parentVlan }), routed: routedAddresses(nic, parent) };
+    }
+    const attachment = await this.networks.attachment(instance.project, nic);
+    if (attachment.ovn !== undefined)
+      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: ovnPort(reservation(instance, base.device, nic), attachment.ovn) };
+    const vlans = portVlans(nic);
+    return {
+      ...base,
+      ...{ limits, routes, parent: attachment.parent, mtu: base.mtu ?? attachment.mtu, hairpin: attachment.hairpin },
+      rules: await this.networks.rules(instance.project, nic, reservation(instance, base.device, nic)),
+      ...(routes.length === 0 ? {} : { nextHops: fixedAddresses(nic) }),
+      isolated: isTrue(nic['security.port_isolation']),
+      ...(vlans === undefined ? {} : { vlans }),
+    };
+  }
+}
+
+/** OVN binds the host side as soon as the port exists: before a start, and after the commit of a NIC that is hot-plugged. */
+const ovnPort = (nic: NicReservation, { openVSwitch, bridge, network }: NonNullable<NicAttachment['ovn']>): NicSpec['ovnPort'] => ({
+  ...{ openVSwitch, bridge },
+  logicalPort: portName(network, nic),
+});
+
+const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
+
+const fixedAddresses = (nic: Device): string[] =>
+  [nic['ipv4.address'] ?? '', nic['ipv6.address'] ?? ''].filter((address) => parseIp(address) !== undefined);
+
+/** The interface itself, or the VLAN of it that is asked for. @throws Fault `invalid` when the host does not have it */
+async function parentOf({ nictype, parent = '', vlan = '', gvrp = '' }: Device): Promise<Pick<NicSpec, 'parent' | 'parentVlan'>> {
+  // One that the instance has already is not on the host.
+  if (nictype !== 'physical' && (await hostInterfaceType(parent)) === undefined) throw invalid(`Parent device '${parent}' doesn't exist`);
+  if (vlan === '') return { parent };
+  const name = vlanInterfaceName(parent, vlan);
+  return { parent: name, parentVlan: { name, parent, id: Number(vlan), gvrp: isTrue(gvrp) } };
+}
+
+const HOST_ADDRESSES = { ipv4: '169.254.0.1', ipv6: 'fe80::1' } as const;
+
+/** Of addresses of an ipvlan interface in mode `l2` that name none. */
+const L2_PREFIXES = { ipv4: 24, ipv6: 64 } as const;
+const MAIN_TABLE = '254';
+
+function hostTables(nic: Device, family: string): number[] {
+  const listed = listItems(nic[`${family}.host_tables`]);
+  return (listed.length > 0 ? listed : [...(nic['vrf'] ? [] : [MAIN_TABLE]), ...listItems(nic[`${family}.host_table`])]).map(Number);
+}
+
+function routedAddresses(nic: Device, uplink: string | undefined): RoutedAddresses {
+  const isRouted = nic['nictype'] === 'routed';
+  const families = (['ipv4', 'ipv6'] as const).filter((family) => listItems(nic[`${family}.address`]).length > 0);
+  const number = (family: string): 4 | 6 => (family === 'ipv4' ? 4 : 6);
+  const hostAddress = (family: 'ipv4' | 'ipv6'): string => nic[`${family}.host_address`] || HOST_ADDRESSES[family];
+  return {
+    addresses: families.flatMap((family) =>
+      listItems(nic[`${family}.address`]).map((address) =>
+        nic['mode'] === 'l2' && !address.includes('/') ? `${address}/${L2_PREFIXES[family]}` : address,
+      ),
+    ),
+    gateways: families
+      .filter((family) => nic[`${family}.gateway`] !== 'none' && (isRouted || nic['mode'] !== 'l2' || nic[`${family}.gateway`]))
+      .map((family) => ({ family: number(family), via: isRouted ? hostAddress(family) : gatewayOf(nic[`${family}.gateway`]) })),
+    hostAddresses: isRouted ? families.map(hostAddress) : [],
+    routes: families.flatMap((family) => listItems(nic[`${family}.routes`])),
+    uplink,
+    probed: isRouted ? families.filter((family) => !isFalse(nic[`${family}.neighbor_probe`])).map(number) : [],
+    tables: families.flatMap((family) => hostTables(nic, family).map((table) => ({ family: number(family), table }))),
+    vrf: nic['vrf'] || undefined,
+  };
+}
+
+/** Of an ipvlan interface, which mostly needs none: its parent routes. */
+const gatewayOf = (gateway: string | undefined): string | undefined =>
+  gateway === undefined || gateway === '' || gateway === 'auto' ? undefined : gateway;
+
+function portVlans({ vlan = '', 'vlan.tagged': tagged = '' }: Device): PortVlans | undefined {
+  if (vlan === '' && tagged === '') return undefined;
+  return { untagged: vlan === '' ? undefined : vlan === 'none' ? 'none' : Number(vlan), tagged: listItems(tagged) };
+}
+
+/**
+ * Names and addresses end up in the configuration and the commands of other programs, where a blank or a line break
+ * would say something else. Volatile keys, which anybody may set, are looked at nowhere before.
+ */
+function checked(nic: NicSpec): NicSpec {
+  for (const [option, value, check] of [
+    ['host_name', nic.hostName, optional(isInterfaceName)],
+    ['name', nic.name, isInterfaceName],
+    ['hwaddr', nic.hwaddr, optional(isMac)],
+    ['vrf', nic.routed?.vrf ?? '', optional(isInterfaceName)],
+  ] as const) {
+    const error = check(value);
+    if (error !== undefined) throw invalid(`Invalid value for device option ${quote(option)} of ${quote(nic.device)}: ${error}`);
+  }
+  return nic;
+}
+
+/** Name of the host side: as configured, else as chosen when the instance started. */
+const hostNameOf = ({ expandedConfig }: Pick<Owner, 'expandedConfig'>, device: string, nic: Device): string =>
+  WHOLE.has(nic['nictype'] ?? '') ? '' : (nic['host_name'] ?? expandedConfig[`volatile.${device}.host_name`] ?? '');
+
+/** Interfaces of the host keep their address, and ipvlan interfaces have their parent's, unless another one is asked for. */
+function hwaddrOf({ expandedConfig }: Pick<Owner, 'expandedConfig'>, device: string, nic: Device): string {
+  if (isInfiniband(nic)) return '';
+  return (
+    nic['hwaddr'] ?? (['physical', 'ipvlan'].includes(nic['nictype'] ?? '') ? '' : (expandedConfig[`volatile.${device}.hwaddr`] ?? ''))
+  );
+}
+
+/** Other interfaces have a MAC address. */
+const portAddressOf = (nic: Device): Pick<NicSpec, 'portAddress'> =>
+  isInfiniband(nic) && nic['hwaddr'] ? { portAddress: nic['hwaddr'] } : {};

@@ -1,0 +1,166 @@
+import { appendFile } from 'node:fs/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
+import { watchesGuests } from '@incus/drivers/instance/guest-watching.js';
+import { type EventHub, EventHubOf } from '../../events/event-hub.js';
+import { Log } from '../../log.js';
+import { StoreOf } from '../../store.port.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { devicesOfType, driverRef } from '../core/instance-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+
+/** Between two attempts to resume a VM whose storage failed, in milliseconds. */
+const RESUME_MS = 5_000;
+
+interface Known {
+  readonly problem: GuestProblem;
+  readonly text: string;
+  readonly retries: NodeJS.Timeout | undefined;
+}
+
+/** Reports why a running VM fails: in its state, its log, a warning and an event. Resumes it when its storage works again. */
+@Injectable()
+export class GuestProblems {
+  private readonly known = new Map<number, Known>();
+  /** A user who made room and then asks for a resume must not get an error because the daemon was faster. */
+  private readonly recovered = new Set<number>();
+  private readonly waiting = new Map<number, () => void>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
+    @EventHubOf private readonly events: EventHub,
+    @Log private readonly log: Log,
+  ) {
+    runtime.onChange((id) => {
+      if (runtime.isRunning(id)) return;
+      this.recovered.delete(id);
+      this.clear(id);
+    });
+  }
+
+  stop(): void {
+    for (const { retries } of this.known.values()) clearInterval(retries);
+  }
+
+  /** The cause and the next step, for users. */
+  textOf(id: number): string | undefined {
+    return this.known.get(id)?.text;
+  }
+
+  isHalted(id: number): boolean {
+    return this.known.get(id)?.problem.isHalted === true;
+  }
+
+  /** Whether the VM has recovered from a halt since the last call. */
+  takeRecovered(id: number): boolean {
+    return this.recovered.delete(id);
+  }
+
+  /** The error for a request that needs the guest to run. */
+  refusal({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, verb: string): Fault {
+    return new Fault('invalid', `Instance ${quote(name)} cannot ${verb}: ${this.textOf(id) ?? 'it has ended'}`);
+  }
+
+  /** Calls `listener` when the VM is halted. Call it inside the instance's turn. @returns How to stop listening. */
+  onHalt(id: number, listener: () => void): () => void {
+    this.waiting.set(id, listener);
+    return () => void this.waiting.delete(id);
+  }
+
+  /** Takes the news of a driver. @param problem Undefined: it is over. */
+  follow(id: number, problem: GuestProblem | undefined): void {
+    const instance = this.store.readNow((view) => findInstanceById(view, id));
+    const wasHalted = this.isHalted(id);
+    this.clear(id);
+    if (instance === undefined) return;
+    if (wasHalted && problem?.isHalted !== true) {
+      this.recovered.add(id);
+      this.events.lifecycle(eventOf(undefined, 'instance-resumed', instance));
+      this.writeLog(instance, 'The VM runs again');
+    }
+    if (problem !== undefined) this.report(instance, problem);
+  }
+
+  /** Must be called inside the instance's turn. @returns Whether the VM keeps running. */
+  async resume(instance: InstanceRecord): Promise<boolean> {
+    const driver = this.runtime.driver(instance.type);
+    return watchesGuests(driver) && (await driver.resumeHalted(this.specs.known(instance))) === undefined;
+  }
+
+  private report(instance: InstanceRecord, problem: GuestProblem): void {
+    const { id, name, project } = instance;
+    const disks = devicesOfType(instance.expandedDevices, 'disk').filter(([device]) => problem.concerns?.(device) === true);
+    const places = disks.map(
+      ([device, { pool, source = '' }]) => `disk ${quote(device)} ${pool ? `in pool ${quote(pool)}` : `at ${quote(source)}`}`,
+    );
+    const text = describe(problem, places.join(' and ') || 'one of its disks');
+    const mayRecover = problem.isHalted && (problem.kind === 'no-space' || problem.kind === 'io-error');
+    this.known.set(id, { problem, text, retries: mayRecover ? setInterval(() => this.retry(id), RESUME_MS).unref() : undefined });
+    this.log.warn({ instance: name, project, reason: text }, 'a VM has a problem');
+    this.warnings.report({ kind: 'guestFailing', message: `Instance ${quote(name)}: ${text}`, entity: { type: 'instance', id } });
+    this.writeLog(instance, text);
+    if (!problem.isHalted) return;
+    const [device, disk] = disks[0] ?? [];
+    this.events.lifecycle(
+      eventOf(undefined, 'instance-paused', instance, { cause: problem.kind, device, pool: disk?.['pool'], reason: text }),
+    );
+    this.waiting.get(id)?.();
+  }
+
+  private clear(id: number): void {
+    clearInterval(this.known.get(id)?.retries);
+    if (this.known.delete(id)) this.warnings.resolve({ kind: 'guestFailing', entity: { type: 'instance', id } });
+  }
+
+  /** Only QEMU's own attempt tells whether a write fits: quotas and thin pools have no common measure of free space. */
+  private retry(id: number): void {
+    // A snapshot or a move relies on a guest that does not write, and a user may have paused it.
+    if (this.runtime.isBusy(id) || this.runtime.isFrozen(id)) return;
+    const attempt = async (): Promise<void> => {
+      const instance = this.store.readNow((view) => findInstanceById(view, id));
+      if (instance !== undefined && this.isHalted(id)) await this.resume(instance);
+    };
+    this.runtime
+      .exclusive(id, 'freeze', attempt)
+      .catch((error: unknown) => this.log.debug({ err: error, instance: id }, 'could not resume a VM; retrying'));
+  }
+
+  /** Stock clients show the cause only there, with `incus info --show-log`. */
+  private writeLog(instance: InstanceRecord, text: string): void {
+    const write = async (): Promise<void> => {
+      const path = (await this.runtime.driver(instance.type).logFiles(driverRef(instance))).get('qemu.log');
+      if (path !== undefined) await appendFile(path, `${new Date().toISOString()} incusd: ${text}\n`);
+    };
+    write().catch((error: unknown) => this.log.warn({ err: error, instance: instance.name }, 'could not write to the log of a VM'));
+  }
+}
+
+function describe({ kind, isHalted, reason }: GuestProblem, disk: string): string {
+  const detail = reason === undefined ? '' : ` (${reason})`;
+  const state = isHalted ? 'The VM is paused' : 'The guest got an I/O error';
+  const then = isHalted ? ', and the VM resumes by itself. "incus stop --force" ends it' : '';
+  const restart = 'Restart it with "incus restart --force"';
+  switch (kind) {
+    case 'no-space':
+      return `${state} because the storage of ${disk} is full${detail}. Free space or raise the quota${then}`;
+    case 'io-error':
+      return `${state} because ${disk} failed on the host${detail}. Repair the storage${then}`;
+    case 'panic':
+      return `The kernel of the guest panicked. ${isHalted ? restart : 'See "incus console --show-log"'}`;
+    case 'watchdog':
+      return `The watchdog of the guest expired. ${isHalted ? restart : 'See "incus console --show-log"'}`;
+    case 'crash':
+      return `QEMU paused the VM after an internal error. ${restart}`;
+    case 'unresponsive':
+      return 'QEMU does not respond: the storage of the VM may be full or out of reach. "incus stop --force" ends the VM';
+  }
+}

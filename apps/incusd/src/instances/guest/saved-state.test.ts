@@ -1,0 +1,176 @@
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { Fault } from '@incus/base/fault.js';
+import type { InstanceSpec, StateKeeping } from '@incus/drivers/instance/driver.js';
+import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SavedMemory } from './saved-state.js';
+
+let slice: DaemonSlice;
+let volumePath = '';
+const restored: string[] = [];
+/** The next save or start fails there. */
+let failure: 'after the record' | 'before the guest runs' | 'after the guest ran' | undefined;
+
+function failIf(point: typeof failure): void {
+  if (failure !== point) return;
+  failure = undefined;
+  throw new Fault('internal', `failed ${point}`);
+}
+
+const result = async (answered: Promise<Answer>): Promise<string> => {
+  const answer = await answered;
+  return answer.status === 202 ? slice.outcome(answer) : answer.error;
+};
+const setState = (name: string, action: string, stateful: boolean): Promise<string> =>
+  result(slice.ask('PUT', `/1.0/instances/${name}/state`, { action, stateful, force: !stateful }));
+const v1 = async (): Promise<Instance> => (await slice.ok('GET', '/1.0/instances/v1')) as Instance;
+
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+  const root = { type: 'disk', path: '/', pool: 'pool', size: '16MiB' };
+  for (const [name, type] of Object.entries({ c1: 'container', v1: 'virtual-machine' }))
+    expect(await result(slice.ask('POST', '/1.0/instances', { name, type, source: { type: 'none' }, devices: { root } }))).toBe('');
+  const driver = slice.get(InstanceRuntime).driver('virtual-machine') as FakeDriver;
+  const keeping: StateKeeping = {
+    copyState: async (_spec, path, _signal, meanwhile) => {
+      writeFileSync(path, 'copied memory');
+      await meanwhile();
+    },
+    saveState: async (spec: InstanceSpec, path: string, _signal, record) => {
+      ({ volumePath } = spec);
+      writeFileSync(path, 'memory');
+      await record();
+      failIf('after the record');
+      await driver.kill(spec);
+    },
+    startFromState: async (spec, path, signal) => {
+      failIf('before the guest runs');
+      const memory = readFileSync(path, 'utf8');
+      rmSync(path);
+      failIf('after the guest ran');
+      restored.push(memory);
+      return driver.start(spec, signal);
+    },
+  };
+  Object.assign(driver, keeping);
+});
+afterAll(() => slice.dispose());
+
+test('containers, and machines that are not prepared for it, cannot keep their memory', async () => {
+  expect(await setState('c1', 'stop', true)).toBe('Not implemented: stateful stop and start of containers');
+  expect(await setState('v1', 'stop', true)).toBe('Stateful stop requires that the instance has migration.stateful be set to true');
+  expect((await slice.ask('PATCH', '/1.0/instances/c1', { config: { 'migration.stateful': 'true' } })).error).toContain('Not implemented');
+});
+
+test('memory is kept from a stop to the next start, once', async () => {
+  await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
+  expect(await setState('v1', 'start', true)).toBe('Instance has no existing state to restore');
+  expect(await setState('v1', 'start', false)).toBe('');
+  expect(await setState('v1', 'stop', true)).toBe('');
+  expect(await v1()).toMatchObject({ status: 'Stopped', stateful: true });
+  expect(await setState('v1', 'start', true)).toBe('');
+  expect(restored.splice(0)).toEqual(['memory']);
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+});
+
+test('a start without it, and another disk, end its use', async () => {
+  expect(await result(slice.ask('POST', '/1.0/instances/v1/snapshots', { name: 'before' }))).toBe('');
+  expect(await setState('v1', 'stop', true)).toBe('');
+  expect(await setState('v1', 'start', false)).toBe('');
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+  expect(await setState('v1', 'stop', true)).toBe('');
+  expect(await result(slice.ask('PUT', '/1.0/instances/v1', { restore: 'before' }))).toBe('');
+  expect(await v1()).toMatchObject({ stateful: false });
+  expect(await setState('v1', 'start', true)).toBe('Instance has no existing state to restore');
+  expect(restored).toEqual([]);
+});
+
+test('a snapshot has the memory, which comes back with it when asked for', async () => {
+  const take = (name: string): Promise<string> => result(slice.ask('POST', '/1.0/instances/v1/snapshots', { name, stateful: true }));
+  const restore = (stateful: boolean): Promise<string> => result(slice.ask('PUT', '/1.0/instances/v1', { restore: 'full', stateful }));
+  expect(await take('full')).toContain('does not run');
+  expect(await setState('v1', 'start', false)).toBe('');
+  expect(await take('full')).toBe('');
+  expect(await slice.ok('GET', '/1.0/instances/v1/snapshots/full')).toMatchObject({ stateful: true });
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+  expect(await restore(true)).toBe('');
+  expect(restored.splice(0)).toEqual(['copied memory']);
+  expect(await restore(false)).toBe('');
+  expect(restored).toEqual([]);
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+});
+
+test('what a daemon left half-written is removed, and the machine that stood still for it goes on', async () => {
+  const [file, memory, runtime] = [join(volumePath, 'state'), slice.get(SavedMemory), slice.get(InstanceRuntime)];
+  const record = (): InstanceRecord => slice.store.readNow((view) => getInstance(view, 'default', 'v1'));
+  expect(await setState('v1', 'freeze', false)).toBe('');
+  await memory.removeLeftover(record());
+  // Somebody froze it: there is no half-written memory.
+  expect(runtime.isFrozen(record().id)).toBe(true);
+  writeFileSync(file, 'half');
+  await memory.removeLeftover(record());
+  expect(existsSync(file)).toBe(false);
+  expect(await v1()).toMatchObject({ status: 'Running' });
+  expect(await setState('v1', 'stop', true)).toBe('');
+  await memory.removeLeftover(record());
+  expect(existsSync(file)).toBe(true);
+});
+
+test('a machine keeps its memory over a shutdown of the host, or is shut down where it cannot', async () => {
+  const recovery = slice.get(InstanceRecovery);
+  expect(await setState('v1', 'start', false)).toBe('');
+  for (const stateful of [true, false]) {
+    const config = { 'boot.host_shutdown_action': 'stateful-stop', 'migration.stateful': String(stateful) };
+    await slice.ok('PATCH', '/1.0/instances/v1', { config });
+    await recovery.stopAll();
+    expect(await v1()).toMatchObject({ status: 'Stopped', stateful });
+    await recovery.autostart(new AbortController().signal);
+    expect(await v1()).toMatchObject({ status: 'Running' });
+    expect(restored.splice(0)).toEqual(stateful ? ['memory'] : []);
+  }
+});
+
+test('a start that fails keeps the memory only if the guest has not run', async () => {
+  await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
+  expect(await setState('v1', 'stop', true)).toBe('');
+  for (const point of ['before the guest runs', 'after the guest ran'] as const) {
+    failure = point;
+    expect(await setState('v1', 'start', true)).toContain(point);
+    expect(await v1()).toMatchObject({ status: 'Stopped', stateful: point === 'before the guest runs' });
+  }
+});
+
+test('a machine whose daemon died between the record and its end runs on, without the saved memory', async () => {
+  expect(await setState('v1', 'start', false)).toBe('');
+  failure = 'after the record';
+  expect(await setState('v1', 'stop', true)).toContain('after the record');
+  await slice.get(SavedMemory).removeLeftover(slice.store.readNow((view) => getInstance(view, 'default', 'v1')));
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+  expect(existsSync(join(volumePath, 'state'))).toBe(false);
+});
+
+test('a machine whose saved memory is missing says so, and boots with its host', async () => {
+  await slice.get(InstanceRecovery).stopAll();
+  rmSync(join(volumePath, 'state'));
+  expect(await setState('v1', 'start', true)).toContain('is missing: start it with --stateless');
+  await slice.get(InstanceRecovery).autostart(new AbortController().signal);
+  expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
+});
+
+test('a refresh discards the saved memory with the disk', async () => {
+  const copy = (name: string, source: string, refresh: boolean): Promise<string> =>
+    result(slice.ask('POST', '/1.0/instances', { name, source: { type: 'copy', source, refresh, instance_only: true } }));
+  expect(await copy('v2', 'v1', false)).toBe('');
+  expect(await setState('v1', 'stop', true)).toBe('');
+  expect(await copy('v1', 'v2', true)).toBe('');
+  expect(await v1()).toMatchObject({ stateful: false });
+});

@@ -1,0 +1,168 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import type { LocalStore, NotedIntent, VolumeIntentKind } from '@incus/db/local/local-store.js';
+import { callOffMove, isVolumeOf } from '@incus/db/repositories/instance-moves.repository.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { canMoveLive } from '@incus/drivers/instance/driver.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { instanceKey } from '../core/instance-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+
+/** Pause between two tries while the cluster cannot decide. */
+const RETRY_MS = 5_000;
+
+/** Begins the token of a live migration between servers while the VM belongs to the other server. */
+export const NOT_OURS = 'not-ours:';
+
+/** One end of a move: the volume here, and which move it is. */
+export interface MoveEnd {
+  readonly volume: InstanceVolume;
+  readonly kind: Extract<VolumeIntentKind, 'departure' | 'arrival'>;
+  readonly token: string;
+}
+
+/**
+ * How a move is over for one of its ends, whatever happened to it or to the other: the rows say where the volume belongs.
+ *
+ * 1. Settling closes the move first. One that was committed before has put the volume elsewhere, in the rows; one that was
+ *    not cannot be committed any more, by nobody. So what is removed then is nobody's volume.
+ * 2. The note stays until that is done. As long as it stands, the instance is not started here.
+ */
+@Injectable()
+export class MoveSettlement {
+  /** Ends whose move is under way in this process. */
+  private readonly underway = new Set<string>();
+  private readonly timers = new Set<NodeJS.Timeout>();
+  private isStopped = false;
+  /** Settles an end whose token begins with {@link NOT_OURS}: the rows cannot decide that one. Set by `ServerHandover`. */
+  giveUp: (end: MoveEnd) => Promise<void> = () => Promise.reject(new Error('Live migration between servers is not set up'));
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @LocalStoreOf private readonly local: LocalStore,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Before anything is done to the volume. */
+  note({ volume, kind, token }: MoveEnd): void {
+    this.underway.add(token);
+    this.local.noteVolumeIntent(volume, { kind, value: token });
+  }
+
+  /** Changes the token of a noted end, in one write. It decides where a VM runs, so it must survive a power cut. */
+  replace(end: MoveEnd, token: string): MoveEnd {
+    this.note({ ...end, token });
+    this.local.checkpoint();
+    if (token !== end.token) this.underway.delete(end.token);
+    return { ...end, token };
+  }
+
+  /** @returns Whether the volume belongs here. @throws Fault `unavailable` while nobody can tell; it is tried again then, until it is done. */
+  async settle(end: MoveEnd): Promise<boolean> {
+    try {
+      return await this.settleNow(end);
+    } catch (error) {
+      this.log.warn({ reason: messageOf(error), instance: end.volume.name }, 'move outcome unknown; retrying');
+      this.again(end);
+      throw error;
+    } finally {
+      this.underway.delete(end.token);
+    }
+  }
+
+  /** Of an earlier run of the daemon. */
+  async settleNoted(): Promise<void> {
+    for (const noted of this.local.volumeIntents()) {
+      const end = endOf(noted);
+      if (end !== undefined && !this.underway.has(end.token)) await this.settleOrRetry(end);
+    }
+  }
+
+  /** What earlier moves left under a name, before it is used again: their next try would come too late. */
+  async settleEarlier({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
+    for (const noted of this.local.volumeIntents()) {
+      const end = endOf(noted);
+      if (end !== undefined && !this.underway.has(end.token) && noted.project === project && noted.name === name) await this.settleNow(end);
+    }
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const timer of this.timers) clearTimeout(timer);
+  }
+
+  /** For background calls: {@link settle} has logged the failure and scheduled the next attempt. */
+  private async settleOrRetry(end: MoveEnd): Promise<void> {
+    await Promise.allSettled([this.settle(end)]);
+  }
+
+  private async settleNow({ volume, kind, token }: MoveEnd): Promise<boolean> {
+    if (token.startsWith(NOT_OURS)) {
+      await this.giveUp({ volume, kind, token });
+      this.local.clearVolumeIntent(volume, { kind });
+      return kind === 'departure';
+    }
+    const { belongsHere, isElsewhere, isHere } = await this.store.transaction(async (tx) => {
+      callOffMove(tx, token);
+      const instance = findInstance(tx, volume.project, volume.name);
+      const isHere = instance?.nodeId === this.thisMember.id;
+      const belongsHere = isVolumeOf(tx, this.thisMember.id, volume);
+      return { belongsHere, isHere, isElsewhere: instance !== undefined && !isHere && isVolumeOf(tx, instance.nodeId, volume) };
+    });
+    await this.settleVm(volume, isHere);
+    if (belongsHere) this.volumes.link(volume);
+    else if (isElsewhere && this.volumes.isShared(volume)) this.volumes.unlink(volume);
+    else await this.volumes.remove(volume);
+    if (kind === 'departure' && !isHere) await this.backups.removeAll(instancePlace(volume.key));
+    this.local.clearVolumeIntent(volume, { kind });
+    return belongsHere;
+  }
+
+  /** One that moved while it ran stands still at both ends until here. */
+  private async settleVm(volume: InstanceVolume, isHere: boolean): Promise<void> {
+    const driver = this.runtime.allDrivers.find(({ type }) => type === volume.type);
+    if (driver === undefined || !canMoveLive(driver)) return;
+    const instance = await this.store.read((view) => findInstance(view, volume.project, volume.name));
+    const id = instance?.id ?? 0;
+    if (instance === undefined || !isHere) {
+      await driver.endLocally({ id, key: volume.key });
+      if (this.runtime.isRunning(id)) this.runtime.stopped(id);
+      return;
+    }
+    const handle = await driver.resumeLocally(this.specs.known(instance));
+    if (handle === undefined) return;
+    if (!this.runtime.isRunning(id)) this.runtime.started(id, handle, Date.now(), undefined);
+    this.runtime.setFrozen(id, await driver.isFrozen({ id, key: volume.key }));
+  }
+
+  private again(end: MoveEnd): void {
+    // The next start settles it.
+    if (this.isStopped) return;
+    const timer = setTimeout(() => {
+      this.timers.delete(timer);
+      const isNoted = this.local.volumeIntents().some(({ kind, value }) => kind === end.kind && value === end.token);
+      if (isNoted) void this.settleOrRetry(end);
+    }, RETRY_MS);
+    timer.unref();
+    this.timers.add(timer);
+  }
+}
+
+function endOf(noted: NotedIntent): MoveEnd | undefined {
+  const { kind } = noted;
+  if (kind !== 'departure' && kind !== 'arrival') return undefined;
+  const { pool, project, name } = noted;
+  const type = noted.type === 'virtual-machine' ? 'virtual-machine' : 'container';
+  return { volume: { pool, project, name, key: instanceKey(project, name), type }, kind, token: noted.value };
+}

@@ -1,0 +1,105 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { LocalStore, NotedIntent } from '@incus/db/local/local-store.js';
+import { findInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { completeSnapshot, type SnapshotPlaces } from '../../volumes/snapshots/interrupted-snapshot.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { instanceKey } from '../core/instance-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+
+/** Notes about custom volumes and pools are completed by the storage feature. */
+export const isOfInstance = ({ type }: Pick<NotedIntent, 'type'>): boolean => type === 'container' || type === 'virtual-machine';
+
+/** Finishes, or takes back, what a crash interrupted between a note and its end. Every step may be repeated. */
+@Injectable()
+export class SnapshotRecovery {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+  ) {}
+
+  /** Everything but frozen processes: those are {@link thaw}'s, once it is known what runs. The rows decide. */
+  async settle(noted: NotedIntent): Promise<void> {
+    const volume: InstanceVolume = {
+      pool: noted.pool,
+      project: noted.project,
+      name: noted.name,
+      key: instanceKey(noted.project, noted.name),
+      type: noted.type === 'virtual-machine' ? 'virtual-machine' : 'container',
+    };
+    const instance = this.instanceOf(noted);
+    switch (noted.kind) {
+      case 'presence':
+        if (noted.snapshot !== '') await completeSnapshot(noted, this.snapshotsOf(volume, instance));
+        else if (instance === undefined) await this.volumes.remove(volume);
+        break;
+      case 'rename':
+        if (noted.snapshot !== '') await completeSnapshot(noted, this.snapshotsOf(volume, instance));
+        else await this.settleName(volume, noted.value, instance);
+        break;
+      case 'restore':
+        if (instance?.config['volatile.uuid.generation'] === noted.value) await this.snapshots.finishRestore(volume);
+        else await this.snapshots.undoRestore(volume);
+        break;
+      // Both ends of a move are settled with its other end in mind: `migration/move-settlement.ts`.
+      case 'departure':
+      case 'arrival':
+      case 'freeze':
+      // Only custom volumes are ever cleared: the storage feature's own.
+      case 'clear':
+        return;
+      default:
+        noted.kind satisfies never;
+    }
+    this.local.clearVolumeIntent(noted, noted);
+  }
+
+  /**
+   * What earlier changes of an instance left unfinished. Must be called inside its turn, or before there is an instance of
+   * that name: then nothing noted is under way. Moves are settled with their other end in mind.
+   */
+  async settleEarlier({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
+    const isSettled = ({ kind }: NotedIntent): boolean => kind === 'presence' || kind === 'rename' || kind === 'restore';
+    for (const noted of this.local.volumeIntents())
+      if (isOfInstance(noted) && noted.project === project && noted.name === name && isSettled(noted)) await this.settle(noted);
+  }
+
+  /** Lets processes run again that were frozen for a copy. */
+  async thaw(noted: NotedIntent): Promise<void> {
+    const instance = this.instanceOf(noted);
+    if (instance !== undefined && this.runtime.isFrozen(instance.id)) {
+      await this.runtime.driver(instance.type).unfreeze(this.specs.known(instance));
+      this.runtime.setFrozen(instance.id, false);
+    }
+    this.local.clearVolumeIntent(noted, noted);
+  }
+
+  private async settleName(volume: InstanceVolume, newName: string, underOldName: InstanceRecord | undefined): Promise<void> {
+    const renamed = { ...volume, name: newName, key: instanceKey(volume.project, newName) };
+    if (underOldName === undefined) await this.volumes.finishRename(volume, renamed);
+    else await this.volumes.finishRename(renamed, volume);
+  }
+
+  private snapshotsOf(volume: InstanceVolume, instance: InstanceRecord | undefined): SnapshotPlaces {
+    const isStored = (name: string): boolean =>
+      instance !== undefined && this.store.readNow((view) => findInstanceSnapshot(view, instance.id, name)) !== undefined;
+    return {
+      isStored,
+      isOnDisk: (name) => this.snapshots.exists(volume, name),
+      rename: (name, newName) => this.snapshots.rename(volume, name, newName),
+      delete: (name) => this.snapshots.remove(volume, name),
+    };
+  }
+
+  private instanceOf(noted: NotedIntent): InstanceRecord | undefined {
+    return this.store.readNow((view) => findInstance(view, noted.project, noted.name));
+  }
+}

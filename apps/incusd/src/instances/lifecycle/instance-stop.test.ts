@@ -1,0 +1,125 @@
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { until } from '../../../../../test/fixtures/until.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { InstanceRecovery } from '../startup/instance-recovery.js';
+
+/** Instances that do not end when they are asked to, or do not answer at all. */
+
+let slice: DaemonSlice;
+let driver: FakeDriver;
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+  await done(slice.ask('POST', '/1.0/instances', { name: 'c1', source: { type: 'none' } }));
+  driver = slice.get<InstanceDrivers>(InstanceDriversOf.token as never).get('container') as FakeDriver;
+});
+beforeEach(() => done(setState('start')));
+afterEach(() => void jest.restoreAllMocks());
+afterAll(() => slice.dispose());
+
+const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
+const setState = (action: string, force = false): Promise<Answer> => slice.ask('PUT', '/1.0/instances/c1/state', { action, force });
+const shown = async (): Promise<Instance> => (await slice.ok('GET', '/1.0/instances/c1')) as Instance;
+
+test.each([
+  ['ignores the request', () => Promise.resolve()],
+  ['hangs and does not take it', () => new Promise<void>(() => undefined)],
+])('a forced stop does not wait for a clean one of an instance that %s', async (_what, request) => {
+  const asked = jest.spyOn(driver, 'requestShutdown').mockImplementation(request);
+  const clean = await setState('stop');
+  await until(() => asked.mock.calls.length > 0, 5_000, 'the clean stop to begin');
+  await done(setState('stop', true));
+  expect(await slice.outcome(clean)).toBe('');
+  expect(await shown()).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'STOPPED' } });
+});
+
+test('a forced restart does not wait for a clean stop, nor for a clean restart', async () => {
+  const asked = jest.spyOn(driver, 'requestShutdown').mockResolvedValue();
+  const killed = jest.spyOn(driver, 'kill');
+  const begun = async (action: string): Promise<Answer> => {
+    const calls = asked.mock.calls.length;
+    const clean = await setState(action);
+    await until(() => asked.mock.calls.length > calls, 5_000, 'the shutdown to begin');
+    return clean;
+  };
+  for (const action of ['stop', 'restart']) {
+    killed.mockClear();
+    const clean = await begun(action);
+    await done(setState('restart', true));
+    expect(await slice.outcome(clean)).toBe('');
+    expect([(await shown()).status, killed.mock.calls.length]).toEqual(['Running', 1]);
+  }
+  await done(setState('stop', true));
+});
+
+test('an instance that hangs is shown so, and its forced end waits for nothing that is done to it', async () => {
+  let fail = (_error: Error): void => undefined;
+  const frozen = jest.spyOn(driver, 'freeze').mockImplementation(() => new Promise((_resolve, reject) => (fail = reject)));
+  jest.spyOn(driver, 'kill').mockImplementation(async ({ key }) => {
+    driver.end(key);
+    fail(new Fault('internal', 'it ended'));
+  });
+  driver.setFailing('c1', true);
+  expect((await shown()).status).toBe('Error');
+  driver.setFailing('c1', false);
+  expect((await shown()).status).toBe('Running');
+  for (const [action, status] of [
+    ['restart', 'Running'],
+    ['stop', 'Stopped'],
+  ] as const) {
+    frozen.mockClear();
+    const freezing = await setState('freeze');
+    await until(() => frozen.mock.calls.length === 1, 5_000, 'the freeze to begin');
+    const ended = await setState(action, true);
+    driver.setFailing('c1', true);
+    expect(await slice.outcome(ended)).toBe('');
+    expect(await slice.outcome(freezing)).toBe('it ended');
+    expect((await shown()).status).toBe(status);
+  }
+  expect((await shown()).config).toMatchObject({ 'volatile.last_state.power': 'STOPPED' });
+});
+
+test('a host that goes down does not wait for a clean stop longer than the instance may take', async () => {
+  await slice.ok('PATCH', '/1.0/instances/c1', { config: { 'boot.host_shutdown_timeout': '1' } });
+  const asked = jest.spyOn(driver, 'requestShutdown').mockResolvedValue();
+  const clean = await setState('stop');
+  await until(() => asked.mock.calls.length > 0, 5_000, 'the clean stop to begin');
+  await slice.get(InstanceRecovery).stopAll();
+  expect(await slice.outcome(clean)).toBe('');
+  expect((await shown()).status).toBe('Stopped');
+});
+
+test('an instance that ends just before it is asked to is cleaned up all the same', async () => {
+  jest.spyOn(driver, 'requestShutdown').mockImplementation(async ({ key }) => {
+    setTimeout(() => driver.end(key), 20);
+    throw new Fault('invalid', 'Instance is not running');
+  });
+  await done(setState('stop'));
+  expect(await shown()).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'STOPPED' } });
+});
+
+test('an instance that is ended while it is asked whether it responds again stays ended', async () => {
+  const instance = slice.store.readNow((view) => findInstance(view, 'default', 'c1')) as InstanceRecord;
+  const silent = { pid: 1, isUnresponsive: true } as const;
+  let answer = (_handle: InstanceHandle): void => undefined;
+  const recover = jest.spyOn(driver, 'recover').mockResolvedValueOnce(silent);
+  recover.mockReturnValueOnce(new Promise<InstanceHandle>((resolve) => (answer = resolve)));
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask', 'performance', 'Date'] });
+  try {
+    await slice.get(InstanceRecovery).findAgain(instance);
+    jest.advanceTimersByTime(5_000);
+  } finally {
+    jest.useRealTimers();
+  }
+  expect([(await shown()).status, recover.mock.calls.length]).toEqual(['Error', 2]);
+  await done(setState('stop', true));
+  answer(silent);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect((await shown()).status).toBe('Stopped');
+});

@@ -1,0 +1,84 @@
+import { Fault } from '@incus/base/fault.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { BackupConfig } from '@incus/drivers/documents/backup-index.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import { snapshotCounts } from '@incus/db/repositories/instance-descriptions.repository.js';
+import { listInstanceSnapshots } from '@incus/db/repositories/instance-snapshots.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import { renderSnapshot } from './snapshot-render.js';
+
+/**
+ * What is described must be consistent, or it could not be recovered from.
+ * @throws Fault `internal`
+ */
+export function requireDescribable(view: View, { id }: Pick<InstanceRecord, 'id'>): void {
+  const { instanceSnapshots, volumeSnapshots } = snapshotCounts(view, id);
+  if (instanceSnapshots === volumeSnapshots) return;
+  const differs = "Instance snapshot record count doesn't match instance snapshot volume record count";
+  throw new Fault('internal', `Failed to create instance backup file: ${differs}`, { instanceSnapshots, volumeSnapshots });
+}
+
+/** All that it takes to make the instance anew from its files, as the contract writes it into backups. */
+export function describeForBackup(
+  view: View,
+  subject: {
+    readonly record: InstanceRecord;
+    readonly rendered: Instance;
+    readonly volume: InstanceVolume;
+    readonly withSnapshots: boolean;
+    readonly memberId: number;
+  },
+): BackupConfig {
+  const { record, rendered, withSnapshots } = subject;
+  const pool = getStoragePool(view, subject.memberId, subject.volume.pool);
+  const volume = getStorageVolume(view, subject.volume);
+  const snapshots = withSnapshots ? listInstanceSnapshots(view, record.id) : [];
+  const names = new Set(snapshots.map(({ name }) => name));
+  const volumeSnapshots = listVolumeSnapshots(view, volume.id).filter(({ name }) => names.has(name));
+  return {
+    container: rendered,
+    snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
+    pool: {
+      config: pool.config,
+      description: pool.description,
+      name: pool.name,
+      driver: pool.driver,
+      // Who uses things is no part of them.
+      used_by: [],
+      status: pool.status,
+      locations: [...pool.locations],
+    },
+    profiles: record.profileContents.map(({ name, project, description, config, devices }) => ({
+      config,
+      description,
+      devices,
+      name,
+      used_by: [],
+      project,
+    })),
+    volume: {
+      config: volume.config,
+      description: volume.description,
+      name: volume.name,
+      type: volume.type,
+      used_by: [],
+      location: volume.location,
+      content_type: volume.contentType,
+      project: volume.project,
+      created_at: volume.createdAt,
+    },
+    volume_snapshots: volumeSnapshots.map((snapshot) => ({
+      description: snapshot.description,
+      expires_at: snapshot.expiresAt ?? ZERO_TIME,
+      name: snapshot.name,
+      config: snapshot.config,
+      content_type: volume.contentType,
+      created_at: snapshot.createdAt,
+    })),
+  };
+}

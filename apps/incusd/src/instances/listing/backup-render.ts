@@ -1,0 +1,19 @@
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
+import type { BackupRecord } from '@incus/db/repositories/backups.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+
+/** A backup as the contract shows it, fields in its order. */
+export const renderBackup = (backup: BackupRecord): InstanceBackup => ({
+  name: backup.name,
+  created_at: backup.createdAt,
+  expires_at: backup.expiresAt ?? ZERO_TIME,
+  instance_only: backup.withoutSnapshots,
+  optimized_storage: backup.optimizedStorage,
+});
+
+/** How lifecycle events name the backups of instances: see `backupEvent`. */
+export const BACKUP_EVENTS = {
+  event: 'instance-backup',
+  address: ({ name }: Pick<InstanceRecord, 'project' | 'name'>): readonly string[] => ['instances', name],
+};

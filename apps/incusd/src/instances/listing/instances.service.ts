@@ -1,0 +1,210 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import type { Instance, InstanceFull } from '@incus/api/instances/instance.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { architectureOf } from '@incus/api/values/architecture.js';
+import { instanceEtag } from '@incus/api/server/etag-values.js';
+import {
+  type InstanceSnapshotRecord,
+  listInstanceSnapshots,
+  snapshotsByInstance,
+} from '@incus/db/repositories/instance-snapshots.repository.js';
+import { type BackupRecord, instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import {
+  getInstance,
+  type InstanceRecord,
+  type InstanceText,
+  listInstanceNames,
+  listInstances,
+  listInstanceTexts,
+} from '@incus/db/repositories/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { PolledList } from '@incus/db/store/remembered.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type Caller, link } from '../../access/caller.js';
+import { sees } from '../../access/rights.js';
+import { StoreOf } from '../../store.port.js';
+import { renderBackup } from './backup-render.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstanceStateService } from './instance-state.service.js';
+import type { RemoteInstance } from '../../member/internal-calls.js';
+import { RemoteInstances } from './remote-instances.service.js';
+import { renderSnapshot } from './snapshot-render.js';
+
+/** How many instances are asked for live figures at once. */
+const STATE_CONCURRENCY = 16;
+
+/** What the contract says of instances that were never started. */
+const NEVER_USED = '1970-01-01T00:00:00Z';
+
+/** Input of an instance's ETag. */
+export const etagOf = (instance: InstanceRecord): unknown =>
+  instanceEtag({ ...instance, architecture: architectureOf(instance.architecture) }, instance.profileContents);
+
+/** Reading instances: one, all, with or without live state. */
+@Injectable()
+export class InstancesService {
+  private readonly texts: PolledList<readonly TextBesideStatus[]>;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceStateService) private readonly states: InstanceStateService,
+    @Inject(RemoteInstances) private readonly remote: RemoteInstances,
+  ) {
+    this.texts = new PolledList(store, (view, scope) => listInstanceTexts(view, scope).map(textBesideStatus));
+  }
+
+  async urls(caller: Caller): Promise<string[]> {
+    const scope = this.scope(caller);
+    const names = await this.store.read((view) => listInstanceNames(view, scope));
+    return names
+      .filter(({ project, name }) => sees(caller, 'instance', project, name))
+      .map(({ project, name }) => link(project, 'instances', name));
+  }
+
+  async records(caller: Caller): Promise<InstanceRecord[]> {
+    const scope = this.scope(caller);
+    const records = await this.store.read((view) => listInstances(view, scope));
+    return records.filter((record) => sees(caller, 'instance', record.project, record.name));
+  }
+
+  /** @throws Fault `not-found` for a project that does not exist: a change of nothing would look like success. */
+  async recordsToChange(caller: Caller): Promise<InstanceRecord[]> {
+    if (!caller.allProjects) await this.store.read((view) => getProject(view, caller.project));
+    return this.records(caller);
+  }
+
+  async list(caller: Caller): Promise<Instance[]> {
+    const records = await this.records(caller);
+    const remote = await this.remote.ask(records, false);
+    return records.map((record) => this.render(record, remote.get(record.id)));
+  }
+
+  /** The same as {@link list}, as JSON text. */
+  async listText(caller: Caller): Promise<string> {
+    const scope = this.scope(caller);
+    const all = await this.store.read((view) => this.texts.read(view, scope));
+    const shown = all.filter(({ project, name }) => sees(caller, 'instance', project, name));
+    const remote = await this.remote.ask(shown, false);
+    const text = (instance: TextBesideStatus): string => {
+      const { status, code } = remote.get(instance.id) ?? this.runtime.status(instance);
+      return `${instance.before}"status":"${status}","status_code":${code}${instance.after}`;
+    };
+    return `[${shown.map(text).join(',')}]`;
+  }
+
+  async listFull(caller: Caller): Promise<InstanceFull[]> {
+    const scope = this.scope(caller);
+    const [all, snapshots, backups] = await this.store.read((view) => [
+      listInstances(view, scope),
+      snapshotsByInstance(view, scope),
+      instanceBackups.byOwner(view),
+    ]);
+    const records = all.filter((record) => sees(caller, 'instance', record.project, record.name));
+    const remote = await this.remote.ask(records, true);
+    const full: InstanceFull[] = new Array<InstanceFull>(records.length);
+    const indexes = records.keys();
+    const worker = async (): Promise<void> => {
+      for (const index of indexes) {
+        const record = records[index];
+        if (record !== undefined)
+          full[index] = await this.fullOf(record, snapshots.get(record.id) ?? [], backups.get(record.id) ?? [], remote.get(record.id));
+      }
+    };
+    await Promise.all(Array.from({ length: STATE_CONCURRENCY }, worker));
+    return full;
+  }
+
+  async record(caller: Pick<Caller, 'project'>, name: string): Promise<InstanceRecord> {
+    if (name.includes('/')) throw invalid('Invalid instance name');
+    return this.store.read((view) => getInstance(view, caller.project, name));
+  }
+
+  /** One instance. Another member's is shown here only to who accepts old answers, while that member is away. */
+  async shown(record: InstanceRecord, isFull: boolean): Promise<Instance> {
+    const remote = (await this.remote.ask([record], isFull)).get(record.id);
+    return isFull ? this.full(record, remote) : this.render(record, remote);
+  }
+
+  private async full(record: InstanceRecord, remote: RemoteInstance | undefined): Promise<InstanceFull> {
+    const [snapshots, backups] = await this.store.read((view) => [
+      listInstanceSnapshots(view, record.id),
+      instanceBackups.list(view, record.id),
+    ]);
+    return this.fullOf(record, snapshots, backups, remote);
+  }
+
+  /** Sizes of snapshots are left out here, as in the contract: asking a pool about each would make lists slow. */
+  private async fullOf(
+    record: InstanceRecord,
+    snapshots: readonly InstanceSnapshotRecord[],
+    backups: readonly BackupRecord[],
+    remote?: RemoteInstance,
+  ): Promise<InstanceFull> {
+    return {
+      ...this.render(record, remote),
+      backups: backups.map(renderBackup),
+      // The contract has null where nobody answers.
+      state: remote === undefined ? await this.stateOf(record) : (remote.state as InstanceState),
+      snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
+    };
+  }
+
+  /** An instance as the contract shows it, fields in its order. @param remote What its member told of it, where that is another one. */
+  render(record: InstanceRecord, remote?: RemoteInstance): Instance {
+    const { status, code } = remote ?? this.runtime.status(record);
+    return {
+      architecture: architectureOf(record.architecture),
+      config: record.config,
+      devices: record.devices,
+      ephemeral: record.ephemeral,
+      profiles: [...record.profiles],
+      stateful: record.stateful,
+      description: record.description,
+      created_at: record.createdAt,
+      expanded_config: record.expandedConfig,
+      expanded_devices: record.expandedDevices,
+      name: record.name,
+      status,
+      status_code: code,
+      last_used_at: record.lastUsedAt ?? NEVER_USED,
+      location: record.location,
+      type: record.type,
+      project: record.project,
+    };
+  }
+
+  private stateOf(record: InstanceRecord): Promise<InstanceState> {
+    return this.states.state(record);
+  }
+
+  /** A project that does not exist has no instances: so Incus has it. */
+  private readonly scope = (caller: Caller): string | undefined => (caller.allProjects ? undefined : caller.project);
+}
+
+/** An instance as {@link InstancesService.render} shows it, as text, but for its status: that one is not in the database. */
+interface TextBesideStatus extends Pick<InstanceText['row'], 'id' | 'project' | 'name' | 'nodeId'> {
+  readonly before: string;
+  readonly after: string;
+}
+
+function textBesideStatus(instance: InstanceText): TextBesideStatus {
+  const { row } = instance;
+  const { id, project, name, nodeId } = row;
+  const text = JSON.stringify;
+  return {
+    id,
+    project,
+    name,
+    nodeId,
+    before:
+      `{"architecture":"${architectureOf(row.architecture)}","config":${row.config},"devices":${instance.devices},` +
+      `"ephemeral":${row.ephemeral === 1},"profiles":${instance.profiles},"stateful":${row.stateful === 1},` +
+      `"description":${text(row.description)},"created_at":${text(row.createdAt)},"expanded_config":${instance.expandedConfig},` +
+      `"expanded_devices":${instance.expandedDevices},"name":${text(row.name)},`,
+    after:
+      `,"last_used_at":${text(row.lastUsedAt ?? NEVER_USED)},"location":${text(row.location)},"type":"${instance.type}",` +
+      `"project":${text(project)}}`,
+  };
+}

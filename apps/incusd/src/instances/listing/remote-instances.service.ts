@@ -1,0 +1,51 @@
+import { Injectable } from '@nestjs/common';
+import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { RemoteInstance } from '../../member/internal-calls.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+
+/** A list does not wait longer for a member that hangs. */
+const BUDGET_MS = 4_000;
+
+/** What is said of an instance whose member does not answer. */
+const UNKNOWN: RemoteInstance = { status: STATUS_NAMES[StatusCode.Error], code: StatusCode.Error, state: null };
+
+/** How the instances of other members are: asked all at once, and who does not answer in time delays nobody. */
+@Injectable()
+export class RemoteInstances {
+  constructor(
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** @returns By the instance's key; nothing for those of this member. */
+  async ask(
+    instances: readonly { readonly id: number; readonly nodeId: number }[],
+    withState: boolean,
+  ): Promise<ReadonlyMap<number, RemoteInstance>> {
+    const found = new Map<number, RemoteInstance>();
+    const foreign = instances.filter((instance) => instance.nodeId !== this.thisMember.id);
+    if (foreign.length === 0) return found;
+    for (const { id } of foreign) found.set(id, UNKNOWN);
+    const byNode = new Map<number, number[]>();
+    for (const { id, nodeId } of foreign) byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), id]);
+    const asked = this.peers.reachable().flatMap((node) => {
+      const ids = byNode.get(node.id);
+      return ids === undefined ? [] : [this.askOne(node, ids, withState, found)];
+    });
+    await Promise.all(asked);
+    return found;
+  }
+
+  private async askOne(node: NodeRecord, ids: number[], withState: boolean, found: Map<number, RemoteInstance>): Promise<void> {
+    try {
+      const told = await this.peers.call(node, 'instances', { ids, with_state: withState }, { timeoutMs: BUDGET_MS });
+      for (const [id, instance] of Object.entries(told)) found.set(Number(id), instance);
+    } catch (error) {
+      this.log.warn({ err: error, member: node.name }, 'could not get instance states from a member');
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import { architectureOf } from '@incus/api/values/architecture.js';
+import { ZERO_TIME } from '@incus/api/values/envelope.js';
+import { snapshotEtag } from '@incus/api/server/etag-values.js';
+import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import type { InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { expand, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { AnnouncedEvent } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+
+/** How the contract says that nobody knows what a snapshot takes. */
+const UNKNOWN_SIZE = -1;
+
+/** A snapshot as the contract shows it, fields in its order. Profiles are the instance's of today. */
+export function renderSnapshot(
+  instance: InstanceRecord,
+  snapshot: InstanceSnapshotRecord,
+  sizeBytes: number | undefined,
+): InstanceSnapshot {
+  const expanded = expand(snapshot, instance.profileContents);
+  return {
+    expires_at: snapshot.expiresAt ?? ZERO_TIME,
+    architecture: architectureOf(instance.architecture),
+    config: snapshot.config,
+    created_at: snapshot.createdAt,
+    devices: snapshot.devices,
+    ephemeral: false,
+    expanded_config: expanded.config,
+    expanded_devices: expanded.devices,
+    last_used_at: ZERO_TIME,
+    name: snapshot.name,
+    profiles: [...instance.profiles],
+    stateful: snapshot.stateful,
+    size: sizeBytes ?? UNKNOWN_SIZE,
+  };
+}
+
+export const etagOfSnapshot = (snapshot: InstanceSnapshotRecord): unknown => snapshotEtag(snapshot.expiresAt ?? ZERO_TIME);
+
+/** A lifecycle event about a snapshot. */
+export const snapshotEvent = (
+  caller: Caller | undefined,
+  action: string,
+  instance: Pick<InstanceRecord, 'project' | 'name'>,
+  snapshot: string,
+  context: Readonly<Record<string, unknown>> = {},
+): AnnouncedEvent =>
+  lifecycleEvent(caller, { action, path: ['instances', instance.name, 'snapshots', snapshot], project: instance.project, context });

@@ -1,0 +1,163 @@
+import { Injectable } from '@nestjs/common';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { cpuCount, parseCpuLimit } from '@incus/api/instances/instance-limits.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { findNodeById, listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { ScriptError } from '@incus/scheduler/starlark/script-error.js';
+import { Scriptlet } from '@incus/scheduler/starlark/scriptlet.js';
+import { fromData, type HostCall, quoted, textOf, type Value } from '@incus/scheduler/starlark/values.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+import { StoreOf } from '../../store.port.js';
+import { devicesOfType } from '../core/instance-spec.js';
+
+export const SCRIPTLET_KEY = 'instances.placement.scriptlet';
+const FUNCTION = 'instance_placement';
+const PARAMETERS = ['request', 'candidate_members'];
+
+/** What a scriptlet may ask for, and where the API has the answer. `%s`: its arguments in this order. */
+const QUESTIONS: Readonly<Record<string, { readonly arguments: readonly string[]; readonly path: (args: readonly string[]) => string }>> = {
+  get_cluster_member_resources: { arguments: ['member_name'], path: () => '/1.0/resources' },
+  get_cluster_member_state: { arguments: ['member_name'], path: ([name = '']) => `/1.0/cluster/members/${encodeURIComponent(name)}/state` },
+  get_project: { arguments: ['name'], path: ([name = '']) => `/1.0/projects/${encodeURIComponent(name)}` },
+  get_cluster_members: { arguments: ['group'], path: () => '/1.0/cluster/members?recursion=1' },
+  get_instances: { arguments: ['project', 'location'], path: ([project = '']) => instancesPath(project) },
+  get_instances_count: { arguments: ['project', 'location', 'pending'], path: ([project = '']) => instancesPath(project) },
+};
+const OWN_FUNCTIONS = ['log_info', 'log_warn', 'log_error', 'set_target', 'get_instance_resources'];
+const FUNCTIONS = [...OWN_FUNCTIONS, ...Object.keys(QUESTIONS)];
+
+/** Fields of the API's objects that hold maps: everything in them is found by its key. */
+const MAPS = new Set(['config', 'devices', 'expanded_config', 'expanded_devices', 'storage_pools']);
+
+/** What is wrong with a scriptlet. Undefined: nothing. */
+export function placementScriptletError(source: string): string | undefined {
+  try {
+    Scriptlet.compile(source, FUNCTIONS).requireFunction(FUNCTION, PARAMETERS);
+    return undefined;
+  } catch (error) {
+    if (error instanceof ScriptError) return error.message;
+    throw error;
+  }
+}
+
+/** What is to be placed, with what its profiles say. */
+export interface PlacementRequest {
+  readonly reason: 'new' | 'evacuation' | 'relocation';
+  readonly project: string;
+  readonly name: string;
+  readonly type: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** An operator's own way to place instances (`instances.placement.scriptlet`), where there is one. */
+@Injectable()
+export class PlacementScriptlet {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  get isSet(): boolean {
+    return this.source !== '';
+  }
+
+  /**
+   * @param candidates Names of members that will do, the best first.
+   * @returns One of them, or undefined when the scriptlet leaves the choice, or there is none. @throws Fault `internal`
+   */
+  async choose(request: PlacementRequest, candidates: readonly string[]): Promise<string | undefined> {
+    if (!this.isSet) return undefined;
+    try {
+      return await this.run(Scriptlet.compile(this.source, FUNCTIONS), request, candidates);
+    } catch (error) {
+      throw new Fault('internal', `Failed instance placement scriptlet: ${messageOf(error)}`, {}, { cause: error });
+    }
+  }
+
+  private get source(): string {
+    return serverConfigNow(this.store)[SCRIPTLET_KEY] ?? '';
+  }
+
+  private async run(scriptlet: Scriptlet, request: PlacementRequest, candidates: readonly string[]): Promise<string | undefined> {
+    const members = await this.ask<ClusterMember[]>(this.thisMember.name, '/1.0/cluster/members?recursion=1');
+    const shown = candidates.flatMap((name) => members.filter((member) => member.server_name === name));
+    const given = new Map([
+      ['request', valueOf(request)],
+      ['candidate_members', valueOf(shown)],
+    ]);
+    let target: string | undefined;
+    const setTarget = (name: string): Value => {
+      if (!candidates.includes(name)) throw new ScriptError(`Invalid member name: ${name}`);
+      target = name;
+      return null;
+    };
+    const work = scriptlet.call(FUNCTION, given);
+    let step = work.next();
+    while (step.done !== true) step = work.next(await this.answer(step.value, request, setTarget));
+    if (step.value !== null) throw new ScriptError(`Failed with unexpected return value: ${quoted(step.value)}`);
+    return target;
+  }
+
+  private async answer(call: HostCall, request: PlacementRequest, setTarget: (name: string) => Value): Promise<Value> {
+    const { name, args } = call;
+    const question = QUESTIONS[name];
+    if (question !== undefined) return this.answerFromApi(question, argumentsOf(call, question.arguments));
+    if (name === 'set_target') return setTarget(argumentsOf(call, ['member_name'])[0] ?? '');
+    if (name === 'get_instance_resources') return valueOf(resourcesOf(request));
+    const text = `Instance placement scriptlet: ${args.map(textOf).join('')}`;
+    this.log[name === 'log_info' ? 'info' : name === 'log_warn' ? 'warn' : 'error'](text);
+    return null;
+  }
+
+  private async answerFromApi(question: (typeof QUESTIONS)[string], args: readonly string[]): Promise<Value> {
+    const [first = '', location = ''] = args;
+    const isAboutMember = question.arguments[0] === 'member_name';
+    const data = await this.ask<unknown>(isAboutMember ? first : this.thisMember.name, question.path(args));
+    if (question.arguments[0] === 'group')
+      return valueOf((data as ClusterMember[]).filter(({ groups }) => first === '' || groups.includes(first)));
+    if (question.arguments[1] !== 'location') return valueOf(data);
+    const there = (data as readonly { readonly location: string }[]).filter((one) => location === '' || one.location === location);
+    return valueOf(question.arguments.length === 3 ? there.length : there);
+  }
+
+  /** Also this member is asked as any other. */
+  private ask<T>(member: string, path: string): Promise<T> {
+    const node = this.store.readNow((view) =>
+      member === this.thisMember.name ? findNodeById(view, this.thisMember.id) : listNodes(view).find(({ name }) => name === member),
+    );
+    if (node === undefined) throw new ScriptError(`Invalid member name: ${member}`);
+    return this.peers.ask<T>(node, { method: 'GET', path });
+  }
+}
+
+const instancesPath = (project: string): string =>
+  `/1.0/instances?recursion=1&${project === '' ? 'all-projects=true' : `project=${encodeURIComponent(project)}`}`;
+
+const valueOf = (data: unknown): Value => fromData(data, (path) => path.some((field) => MAPS.has(field)));
+
+/** By position or by name. */
+function argumentsOf({ name, args, named }: HostCall, names: readonly string[]): string[] {
+  const unknown = [...named.keys()].find((key) => !names.includes(key));
+  if (unknown !== undefined) throw new ScriptError(`${name}: unexpected keyword argument "${unknown}"`);
+  if (args.length > names.length) throw new ScriptError(`${name}: got ${args.length} arguments, want at most ${names.length}`);
+  return names.map((one, index) => textOf(args[index] ?? named.get(one) ?? ''));
+}
+
+/** What limits let the instance use; 0: nothing is said. */
+function resourcesOf({ config, devices }: PlacementRequest): Readonly<Record<string, number>> {
+  const root = devicesOfType(devices, 'disk').find(([, disk]) => disk['path'] === '/');
+  return {
+    cpu_cores: cpuCount(parseCpuLimit(config['limits.cpu'])) ?? 0,
+    memory_size: parseByteSize(config['limits.memory'] ?? ''),
+    root_disk_size: parseByteSize(root?.[1]['size'] ?? ''),
+  };
+}

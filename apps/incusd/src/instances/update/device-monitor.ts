@@ -1,0 +1,161 @@
+import { type FSWatcher, readdirSync, type Stats, statSync, watch } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
+import { isMissing } from '@incus/drivers/host/if-present.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { StoreOf } from '../../store.port.js';
+import { awaitedDevices } from '../devices/host/host-sources.js';
+import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+
+/** Device files an instance can do without, or folders of them, and what was there when it was last looked. */
+interface Awaited {
+  readonly paths: readonly string[];
+  seen: string | undefined;
+}
+
+/** Events of one moment are looked at once, after this many milliseconds. */
+const SETTLE_MS = 20;
+
+/**
+ * Device files of the host that come and go while instances run which may have them (`required=false`). What counts is what
+ * is there, not what was told: an event only says that it is time to look.
+ */
+@Injectable()
+export class DeviceMonitor {
+  private readonly awaited = new Map<number, Awaited>();
+  /** By directory: the nearest one that exists above each device file. */
+  private readonly watchers = new Map<string, FSWatcher>();
+  private timer: NodeJS.Timeout | undefined;
+  private stopWatching: () => void = () => undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Log private readonly log: Log,
+    @Settings private readonly settings: Settings,
+  ) {}
+
+  start(): void {
+    this.stopWatching = this.runtime.onChange((id) => this.follow(id));
+    for (const id of this.runtime.runningIds()) this.follow(id);
+  }
+
+  stop(): void {
+    this.stopWatching();
+    clearTimeout(this.timer);
+    this.awaited.clear();
+    this.watchDirectories();
+  }
+
+  private follow(id: number): void {
+    const instance = this.runtime.isRunning(id) ? this.store.readNow((view) => findInstanceById(view, id)) : undefined;
+    const paths = instance === undefined ? [] : awaitedDevices(instance.expandedDevices, this.settings.paths.hardware);
+    const known = this.awaited.get(id)?.paths ?? [];
+    if (paths.join('\0') === known.join('\0')) return;
+    // Looked at even if nothing changes from now on: it may have, while the instance was being started.
+    if (paths.length > 0) this.awaited.set(id, { paths, seen: undefined });
+    else this.awaited.delete(id);
+    this.lookSoon();
+  }
+
+  /** What came may be gone again already, but an instance that was looked at in between has it. */
+  private changed(path: string): void {
+    const concerned = [...this.awaited.values()].filter(({ paths }) =>
+      paths.some((awaited) => awaited === path || awaited.startsWith(`${path}/`) || isEntryOf(awaited, path)),
+    );
+    for (const awaited of concerned) awaited.seen = undefined;
+    if (concerned.length > 0) this.lookSoon();
+  }
+
+  private lookSoon(): void {
+    this.timer ??= setTimeout(() => {
+      this.timer = undefined;
+      this.look();
+    }, SETTLE_MS).unref();
+  }
+
+  private look(): void {
+    this.watchDirectories();
+    for (const [id, awaited] of this.awaited) {
+      const now = awaited.paths.map(identityOf).join();
+      if (now === awaited.seen) continue;
+      awaited.seen = now;
+      this.changes
+        .followHost(id)
+        .catch((error: unknown) => this.log.error({ err: error, instance: id }, 'could not apply device changes of the host'));
+    }
+  }
+
+  /** Until nothing is made between finding a directory and watching it. */
+  private watchDirectories(): void {
+    for (let settled = false; !settled; ) {
+      settled = true;
+      const wanted = new Set([...this.awaited.values()].flatMap(({ paths }) => paths.map(nearestDirectory)));
+      for (const [directory, watcher] of this.watchers) {
+        if (wanted.has(directory)) continue;
+        watcher.close();
+        this.watchers.delete(directory);
+      }
+      for (const directory of wanted) {
+        if (this.watchers.has(directory)) continue;
+        if (this.watchDirectory(directory)) settled = false;
+      }
+    }
+  }
+
+  private watchDirectory(directory: string): boolean {
+    try {
+      const watcher = watch(directory, { persistent: false }, (event, name) => {
+        // The other kind tells of every byte written to a device.
+        if (event === 'rename') this.changed(name === null || name === basename(directory) ? directory : join(directory, name));
+      });
+      watcher.on('error', () => this.lookSoon());
+      this.watchers.set(directory, watcher);
+      return true;
+    } catch (error) {
+      // Gone again, or the host has no watches left: then what comes is seen when something else changes.
+      this.log.warn({ err: error, directory }, 'could not watch for devices');
+      return false;
+    }
+  }
+}
+
+/** Of udev's folder: devices without files, such as network interfaces, are listed there as well. */
+const isEntryOf = (folder: string, path: string): boolean => folder === `${dirname(path)}/` && isFileEntry(basename(path));
+
+function identityOf(path: string): string {
+  if (path.endsWith('/')) return entriesOf(path).filter(isFileEntry).join();
+  const found = lookAt(path);
+  return found === undefined ? '' : `${found.mode}:${found.rdev}`;
+}
+
+/** Users choose these paths: one may be too long, or a link to itself. Nothing is watched then; the start of the instance reports the error. */
+function lookAt(path: string): Stats | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch {
+    return undefined;
+  }
+}
+
+/** None where there is no udev. */
+function entriesOf(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if (isMissing(error)) return [];
+    throw error;
+  }
+}
+
+function nearestDirectory(path: string): string {
+  let directory = path.endsWith('/') ? path.slice(0, -1) : dirname(path);
+  while (directory !== '/' && lookAt(directory)?.isDirectory() !== true) directory = dirname(directory);
+  return directory;
+}

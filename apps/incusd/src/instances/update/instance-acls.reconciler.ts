@@ -1,0 +1,150 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { listItems } from '@incus/api/values/go-text.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listFilteredInstances } from '@incus/db/repositories/nic-filters.repository.js';
+import { findNetworkAcl } from '@incus/db/repositories/network-acls.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
+import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+import type { InstanceAcls } from '../../networks/acls/instance-acls.port.js';
+import { StoreOf } from '../../store.port.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { devicesOfType } from '../core/instance-spec.js';
+
+const RETRY_MS = 10_000;
+
+/**
+ * Applies the ACLs of the database to the NICs of running instances: after each change, and at the start of the
+ * daemon. The start includes NICs without ACLs, because the firewall may have been emptied while the daemon was stopped.
+ */
+@Injectable()
+export class InstanceAclsReconciler implements InstanceAcls {
+  private unwatch: (() => void) | undefined;
+  private last: { readonly revision: number; readonly done: Promise<ApplyFailure[]> } | undefined;
+  private retry: NodeJS.Timeout | undefined;
+  /** The revision of the last change of each ACL that changed since the start, by its id. */
+  private readonly changedAt = new Map<number, number>();
+  /** Any ACL may have changed at this revision: this member skipped commits. */
+  private gapAt = 0;
+  /** Ids of the instances that have a warning. */
+  private readonly warned = new Set<number>();
+  private readonly failures = new ApplyFailures();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Call after the running instances are known. */
+  start(): void {
+    this.unwatch = this.store.watch((commit) => this.hear(commit), {
+      onGap: () => {
+        // Another database may have reached the same revision, with other ids.
+        this.changedAt.clear();
+        this.gapAt = this.store.revision;
+        this.reconcileAgain();
+      },
+    });
+    this.reconcileInBackground();
+  }
+
+  stop(): void {
+    this.unwatch?.();
+    clearTimeout(this.retry);
+  }
+
+  /** Follows each state of the database once: the change of an ACL asks for it, and then the client that waits for the change. */
+  reconcile(): Promise<ApplyFailure[]> {
+    const { revision } = this.store;
+    if (this.last?.revision !== revision) this.last = { revision, done: this.pass() };
+    return this.last.done;
+  }
+
+  private hear({ revision, changes }: Commit): void {
+    const ofAcls = changes.filter(({ table }) => table === 'networks_acls');
+    for (const { before, after } of ofAcls) {
+      if (after === undefined) this.changedAt.delete(Number(before?.['id']));
+      else this.changedAt.set(Number(after['id']), revision);
+    }
+    if (ofAcls.length > 0) this.reconcileInBackground();
+  }
+
+  private reconcileInBackground(): void {
+    this.reconcile().catch((error: unknown) => this.log.error({ err: error }, 'could not apply ACLs to instances'));
+  }
+
+  private reconcileAgain(): void {
+    this.last = undefined;
+    this.reconcileInBackground();
+  }
+
+  /** Includes instances that are starting: they have read their rules already, and get the new ones when the start is over. */
+  private async pass(): Promise<ApplyFailure[]> {
+    const concerned = this.store
+      .readNow((view) =>
+        listFilteredInstances(view, this.thisMember.id)
+          .filter((id) => this.runtime.isActive(id))
+          .flatMap((id) => findInstanceById(view, id) ?? []),
+      )
+      .filter(isFiltered);
+    const ids = new Set(concerned.map(({ id }) => id));
+    for (const id of this.warned) if (!ids.has(id)) this.resolveWarning(id);
+    await Promise.all(concerned.map((instance) => this.reconcileOne(instance)));
+    this.failures.keepOnly(concerned.map(objectOf));
+    const failures = this.failures.all;
+    clearTimeout(this.retry);
+    if (failures.length > 0) this.retry = setTimeout(() => this.reconcileAgain(), RETRY_MS).unref();
+    return failures;
+  }
+
+  /** After a failure the instance keeps its old rules until a retry succeeds. */
+  private async reconcileOne(instance: InstanceRecord): Promise<void> {
+    const { id, name, project } = instance;
+    try {
+      await this.runtime.exclusiveSoon(id, 'update', async () => {
+        const current = this.store.readNow((view) => findInstanceById(view, id));
+        if (current !== undefined && this.runtime.isRunning(id)) await this.changes.followLive(current, current);
+      });
+      this.failures.clear(objectOf(instance));
+      this.resolveWarning(id);
+    } catch (error) {
+      // The next call tries again.
+      this.last = undefined;
+      const revision = this.lastAclChange(instance);
+      this.failures.note(objectOf(instance), error, { wanted: String(revision), revision });
+      this.warned.add(id);
+      this.warnings.report({ ...warningOf(id), message: `The NICs keep their old ACL rules: ${messageOf(error)}` });
+      this.log.error({ err: error, instance: name, project }, 'could not apply ACLs to an instance');
+    }
+  }
+
+  private resolveWarning(id: number): void {
+    if (this.warned.delete(id)) this.warnings.resolve(warningOf(id));
+  }
+
+  /** The revision at which an ACL on the NICs of the instance last changed. */
+  private lastAclChange({ project, expandedDevices }: InstanceRecord): number {
+    const names = devicesOfType(expandedDevices, 'nic').flatMap(([, nic]) => listItems(nic['security.acls']));
+    const acls = this.store.readNow((view) =>
+      names.flatMap((name) => findNetworkAcl(view, effectiveProject(view, project, 'networks'), name) ?? []),
+    );
+    return Math.max(this.gapAt, ...acls.map(({ id }) => this.changedAt.get(id) ?? 0));
+  }
+}
+
+const objectOf = ({ project, name }: InstanceRecord): AppliedObject => ({ type: 'instance', project, name });
+
+const warningOf = (id: number) => ({ kind: 'changeNotApplied', entity: { type: 'instance', id } }) as const;
+
+const isFiltered = (instance: InstanceRecord): boolean =>
+  devicesOfType(instance.expandedDevices, 'nic').some(([, nic]) => wantsFilter(nic));

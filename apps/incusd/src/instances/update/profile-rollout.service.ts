@@ -1,0 +1,111 @@
+import { setImmediate as yielded } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { Inject, Injectable } from '@nestjs/common';
+import { atOnce } from '@incus/base/at-once.js';
+import { messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import type { ProfileContent } from '../../member/internal-calls.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+import { StoreOf } from '../../store.port.js';
+import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+
+/** The member that sends the request has committed the change, so this replica receives it soon. */
+const CATCH_UP_MS = 10_000;
+/** Includes some seconds of waiting for busy instances. */
+const FOLLOW_MS = 60_000;
+/** An update mostly waits for the database and for other programs. */
+const UPDATES_AT_ONCE = 16;
+
+/** Applies a changed profile to the running instances that use it, on all members. */
+@Injectable()
+export class ProfileRollout {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** @param former What the profile held before it changed. @returns One line per instance that could not be updated. */
+  async apply(caller: Caller, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
+    const byNode = new Map<number, InstanceRecord[]>();
+    for (const { nodeId } of users) byNode.set(nodeId, []);
+    for (const user of users) byNode.get(user.nodeId)?.push(user);
+    const told = [...byNode].map(([node, some]) =>
+      node === this.thisMember.id ? this.applyHere(some) : this.applyOnPeer(caller, node, former, some),
+    );
+    return (await Promise.all(told)).flat();
+  }
+
+  /** Handles the request of another member. */
+  async applyForPeer(former: ProfileContent, ids: readonly number[]): Promise<string[]> {
+    await this.store.caughtUp(CATCH_UP_MS);
+    const before = this.store.readNow((view) =>
+      ids.flatMap((id) => {
+        const instance = findInstanceById(view, id);
+        return instance?.nodeId === this.thisMember.id ? [withProfile(instance, former)] : [];
+      }),
+    );
+    return this.applyHere(before);
+  }
+
+  private async applyHere(users: readonly InstanceRecord[]): Promise<string[]> {
+    const failures = new Map<number, unknown>();
+    const follow = (before: InstanceRecord): Promise<void> =>
+      this.follow(before).catch((error: unknown) => void failures.set(before.id, error));
+    // Busy instances take no lane, so that the waits for them overlap.
+    const waiting: Promise<void>[] = [];
+    await atOnce(users, UPDATES_AT_ONCE, async (before) => {
+      if (this.runtime.isBusy(before.id)) waiting.push(follow(before));
+      else await follow(before);
+      // Other requests are answered during a change of thousands of instances.
+      await yielded();
+    });
+    await Promise.all(waiting);
+    return users
+      .filter(({ id }) => failures.has(id))
+      .map(({ id, project, name }) => ` - Project: ${project}, Instance: ${name}: ${messageOf(failures.get(id))}\n`);
+  }
+
+  /** @throws Fault also when the instance stays busy for long: a shutdown takes as long as its guest wants. */
+  private async follow(before: InstanceRecord): Promise<void> {
+    const { id } = before;
+    // A stopped instance reads its keys at its next start. Only devices concern its addresses and its volume now.
+    const devices = (): unknown => this.store.readNow((view) => findInstanceById(view, id))?.expandedDevices;
+    if (!this.runtime.mayRun(id) && isDeepStrictEqual(before.expandedDevices, devices())) return;
+    await this.runtime.exclusiveSoon(id, 'update', () => this.changes.followProfile(before));
+  }
+
+  /** An offline member is skipped: its instances read the new profile at their next start. */
+  private async applyOnPeer(caller: Caller, nodeId: number, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
+    const node = this.peers.find(nodeId);
+    if (node === undefined || !this.peers.isReachable(node)) {
+      this.log.warn(
+        { member: node?.name, profile: former.name },
+        'instances of an offline member get a changed profile at their next start',
+      );
+      caller.warn?.(`Member ${quote(node?.name ?? '')} is offline. Its instances get the changed profile at their next start`);
+      return [];
+    }
+    const body = { profile: former, ids: users.map((user) => user.id) };
+    return this.peers
+      .call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS })
+      .catch((error: unknown) => [` - Member: ${node.name}: ${messageOf(error)}\n`]);
+  }
+}
+
+/** The instance as it is, or was, with that content of one of its profiles. */
+export function withProfile(instance: InstanceRecord, content: ProfileContent): InstanceRecord {
+  const { project, name } = content;
+  const profiles = instance.profileContents.map((one) => (one.project === project && one.name === name ? content : one));
+  const expanded = expand(instance, profiles);
+  return { ...instance, expandedConfig: expanded.config, expandedDevices: expanded.devices };
+}

@@ -1,0 +1,90 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import type { ProfilePut } from '@incus/api/projects/profile.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { ProfileRecord } from '@incus/db/repositories/profiles.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import type { ProfileUsers } from '../core/profile-users.port.js';
+import { StoreOf } from '../../store.port.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { devicesOfType, rootDisk } from '../core/instance-spec.js';
+import { ProfileRollout, withProfile } from './profile-rollout.service.js';
+import { admit, getsAddress } from '../admission/instance-admission.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { hasDiskLimit } from '@incus/api/projects/project-limits.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
+import { DiskSizes } from '../guest/disk-sizes.js';
+
+/** Whether the root disk would lie in another pool, or in none. Whether there are several is checked elsewhere. */
+function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
+  const pools = (devices: DevicesMap): string[] =>
+    devicesOfType(devices, 'disk')
+      .filter(([, disk]) => disk['path'] === '/' && (disk['source'] ?? '') === '')
+      .map(([, disk]) => disk['pool'] ?? '');
+  const [from, to] = [pools(before), pools(after)];
+  return from.length === 1 && to.length <= 1 && from[0] !== to[0];
+}
+
+/** A profile is saved also when a disk cannot follow it, and the disk limit would then count less than the VM has. @throws Fault `invalid` */
+function refuseShrinking(view: View, before: InstanceRecord, after: InstanceRecord): void {
+  if (INSTANCE_TYPES[after.type].sharesKernel) return;
+  const [[, was], [, becomes]] = [rootDisk(before.expandedDevices), rootDisk(after.expandedDevices)];
+  if (diskBytesOf(becomes) < diskBytesOf(was) && hasDiskLimit(getProject(view, after.project).config, was['pool'] ?? ''))
+    throw invalid('Block volumes cannot be shrunk. Override the root disk of the instance with its present size first');
+}
+
+/** The instances behind a profile. */
+@Injectable()
+export class InstanceProfileUsers implements ProfileUsers {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(ProfileRollout) private readonly rollout: ProfileRollout,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
+  ) {}
+
+  async profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
+    const content = { project: profile.project, name: profile.name, config: put.config, devices: put.devices };
+    const users = await this.store.read((view) =>
+      profile.usedBy.map(({ project, instance }) => {
+        const before = getInstance(view, project, instance);
+        return { before, after: withProfile(before, content) };
+      }),
+    );
+    const together = users
+      .filter(({ before, after }) =>
+        Object.entries(after.expandedDevices).some(([name, nic]) => getsAddress(before.expandedDevices[name], nic)),
+      )
+      .map(({ after }) => after);
+    for (const { before, after } of users) {
+      // Existing root volumes are not moved.
+      if (isElsewhere(before.expandedDevices, after.expandedDevices))
+        throw new Fault('internal', "At least one instance relies on this profile's root disk device");
+      try {
+        const origin = { before, together, isElsewhere: before.nodeId !== this.thisMember.id };
+        this.store.readNow((view) => {
+          admit(view, this.checks, after, origin);
+          refuseShrinking(view, before, after);
+        });
+        await this.sizes.requireRootResizable(before, after);
+      } catch (error) {
+        throw new Fault('invalid', `Failed to update profile: instance "${after.name}": ${messageOf(error)}`, {}, { cause: error });
+      }
+    }
+    await commit();
+    const former = { project: profile.project, name: profile.name, config: profile.config, devices: profile.devices };
+    const failures = await this.rollout.apply(
+      caller,
+      former,
+      users.map(({ before }) => before),
+    );
+    // The profile has changed; what a running instance could not follow takes effect at its next start.
+    if (failures.length > 0)
+      throw new Fault('internal', `The following instances failed to update (profile change still saved):\n${failures.join('')}`);
+  }
+}

@@ -1,9 +1,0 @@
-import type { StorageVolumeBitmapsPost } from './bitmap.js';
-import { flag, integer, struct, text } from './go-json.schema.js';
-
-export const StorageVolumeBitmapsPostSchema = struct<StorageVolumeBitmapsPost>({
-  name: text,
-  granularity: integer,
-  persistent: flag,
-  disabled: flag,
-});

@@ -1,0 +1,193 @@
+import type { DeviceKind } from './device-config-keys.js';
+import type { KeyTexts } from '../values/key-text.js';
+
+/** What each option of a device does. Undefined: it is accepted, but what it asks for is not built. */
+const DISK: KeyTexts = {
+  attached: ['Whether the instance has the disk. A CD-ROM that the guest ejects gets `false`.', '`true`'],
+  wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],
+  'boot.priority': ['Disks and interfaces with higher numbers boot first.', '`1` for the root disk, else `0`'],
+  'io.bus': [
+    'How a disk is connected: `virtio-scsi`, `virtio-blk`, `nvme` or `usb`. A folder: `virtiofs` or `9p`.',
+    '`virtio-scsi`, `virtiofs`',
+  ],
+  'io.cache': [
+    'How the host caches a disk: `none`, `writeback` or `unsafe`. How the guest caches a folder: `none`, `metadata` or `unsafe`.',
+    '`none` for disks where the pool can',
+  ],
+  'io.threads': ['Threads that serve only this folder, or this disk on `virtio-blk`.', '`0`'],
+  'limits.max': ['The same limit for reading and writing.', 'no limit'],
+  'limits.read': ['Maximum rate of reading: `10MiB`, `500iops` or both, separated by a comma.', 'no limit'],
+  'limits.write': ['Maximum rate of writing: `10MiB`, `500iops` or both, separated by a comma.', 'no limit'],
+  'size.state': ['Room beside the root disk, for the memory of the stopped machine.', '`500MiB`'],
+  optional: ['Old name with the opposite meaning of `required`.', '`false`'],
+  path: ['Mount point in the instance; `/` is the root disk.'],
+  pool: ['Storage pool of the volume.'],
+  propagation: ['Whether later mounts appear on the other side: `private`, `shared`, `slave` and so on.', '`private`'],
+  'raw.mount.options': ['Mount options of the file system, as for `mount -o`.'],
+  readonly: ['Makes the disk read-only.', '`false`'],
+  recursive: ['Also shows file systems that are mounted below the source.', '`false`'],
+  required: ['The instance does not start while the source is missing.', '`true`'],
+  shift: ['Shows files of the host with the ids of the container.', '`false`'],
+  size: ['Size of the root disk.', 'no limit'],
+  'initial.*': ['Key for the new volume of the root disk, such as `initial.uid`.'],
+  source: ['What is mounted: a path of the host, or a volume of `pool`, optionally followed by a path in it.'],
+};
+
+const NIC: KeyTexts = {
+  attached: ['Whether the instance has the interface. A detached one keeps its addresses.', '`true`'],
+  connected: ['`false` is like a cable that is pulled out.', '`true`'],
+  'boot.priority': ['Disks and interfaces with higher numbers boot first.', '`0`'],
+  gvrp: ['Registers the VLAN with the switch.', '`false`'],
+  host_name: ['Name of the device on the host.', 'chosen by the server'],
+  hwaddr: ['MAC address.', 'chosen by the server'],
+  'io.bus': ['How the interface is connected: `virtio` or `usb`.', '`virtio`'],
+  'ipv4.address': ['Fixed IPv4 address that DHCP assigns; `none` blocks IPv4 if addresses are filtered.'],
+  'ipv4.routes': ['IPv4 subnets that the host routes to the instance.'],
+  'ipv4.routes.external': ['Like `ipv4.routes`, for subnets that are announced to other networks.'],
+  'ipv6.address': ['Fixed IPv6 address that DHCP assigns; `none` blocks IPv6 if addresses are filtered.'],
+  'ipv6.routes': ['IPv6 subnets that the host routes to the instance.'],
+  'ipv6.routes.external': ['Like `ipv6.routes`, for subnets that are announced to other networks.'],
+  'limits.egress': ['Maximum rate that the instance sends, such as `100Mbit`.', 'no limit'],
+  'limits.ingress': ['Maximum rate that the instance receives, such as `100Mbit`.', 'no limit'],
+  'limits.max': ['The same limit for both directions.', 'no limit'],
+  'limits.priority': ['Priority of packets of the instance in queues of the host.'],
+  mode: ['How instances on the same parent see each other: `bridge`, `vepa`, `passthru` or `private`.', '`bridge`'],
+  mtu: ['Largest packet, in bytes.', 'that of the parent'],
+  name: ['Name of the device in the instance.', 'eth0, eth1 and so on'],
+  network: ['Managed network that the instance is connected to.'],
+  parent: ['Interface or bridge of the host that the instance is connected to; instead of `network`.'],
+  'queue.tx.length': ['Packets that wait to be sent.', '`1000`'],
+  acceleration: undefined,
+  nested: ['Interface of the instance that carries this one in a VLAN (`vlan`), which the guest sets up. For OVN.'],
+  'security.promiscuous': ['Gives the interface also packets for unknown addresses of its OVN network.', '`false`'],
+  'security.acls': ['Access lists that apply to the device, separated by commas.'],
+  'security.acls.default.egress.action': ['Action for outgoing traffic that matches no rule.', 'that of the network'],
+  'security.acls.default.egress.logged': ['Logs outgoing traffic that matches no rule.', 'that of the network'],
+  'security.acls.default.ingress.action': ['Action for incoming traffic that matches no rule.', 'that of the network'],
+  'security.acls.default.ingress.logged': ['Logs incoming traffic that matches no rule.', 'that of the network'],
+  'security.ipv4_filtering': ['Drops packets that the instance sends from a foreign IPv4 address.', '`false`'],
+  'security.ipv6_filtering': ['Drops packets that the instance sends from a foreign IPv6 address.', '`false`'],
+  'security.mac_filtering': ['Drops packets that the instance sends from a foreign MAC address.', '`false`'],
+  'security.port_isolation': ['Blocks traffic between instances that have this option.', '`false`'],
+  'security.trusted': ['Lets the instance change the MAC address of its virtual function, and receive all packets.', 'as the card has it'],
+  vlan: ['VLAN of the device.'],
+  'vlan.tagged': ['Further VLANs that the instance may use, separated by commas.'],
+};
+
+/** Of interfaces whose addresses the host routes. */
+const routed = (version: 4 | 6, host: string): KeyTexts => ({
+  [`ipv${version}.address`]: [`IPv${version} addresses of the instance, separated by commas.`],
+  [`ipv${version}.gateway`]: ['Whether the instance gets a default route: `auto` or `none`.', '`auto`'],
+  [`ipv${version}.host_address`]: ['Address of the end on the host.', `\`${host}\``],
+  [`ipv${version}.host_table`]: ['Further routing table of the host that gets the routes.'],
+  [`ipv${version}.host_tables`]: ['All routing tables of the host that get the routes, separated by commas.', '`254`, the main one'],
+  [`ipv${version}.neighbor_probe`]: ['Checks before a start that nobody on the parent has the address.', '`true`'],
+});
+
+const ROUTED: KeyTexts = {
+  ...NIC,
+  ...routed(4, '169.254.0.1'),
+  ...routed(6, 'fe80::1'),
+  parent: ['Interface of the host whose neighbours reach the instance.'],
+  vrf: ['VRF of the host that the interface belongs to.'],
+};
+
+const IPVLAN: KeyTexts = {
+  ...ROUTED,
+  'ipv4.gateway': ['Address of the gateway in mode `l2`.'],
+  'ipv6.gateway': ['Address of the gateway in mode `l2`.'],
+  mode: ['`l3s`: the host routes; `l2`: the instance is in the network of the parent.', '`l3s`'],
+  parent: ['Interface of the host that the instance shares.'],
+};
+
+const OWNER: KeyTexts = {
+  gid: ['Group that owns the device in the container.', '`0`'],
+  mode: ['Permissions of the device in the container.', '`0660`'],
+  uid: ['User who owns the device in the container.', '`0`'],
+};
+
+const UNIX: KeyTexts = {
+  ...OWNER,
+  major: ['Major number of the device.', 'that of the device on the host'],
+  minor: ['Minor number of the device.', 'that of the device on the host'],
+  path: ['Path of the device in the container.', 'as `source`'],
+  required: ['The container does not start while the device is missing.', '`true`'],
+  source: ['Device file of the host.', 'as `path`'],
+};
+
+const MATCH: KeyTexts = {
+  productid: ['Product id of the device, four hex digits.'],
+  vendorid: ['Vendor id of the device, four hex digits.'],
+};
+
+const USB: KeyTexts = {
+  ...OWNER,
+  ...MATCH,
+  attached: ['Whether the device is plugged in to the instance.', '`true`'],
+  busnum: ['Bus that the device is on.'],
+  devnum: ['Number of the device on its bus. It changes when the device is plugged in again.'],
+  required: ['The instance does not start without such a device.', '`false`'],
+  serial: ['Serial number of the device.'],
+};
+
+const GPU: KeyTexts = {
+  ...OWNER,
+  ...MATCH,
+  id: ['Number of the card, as in `/dev/dri/card0`.'],
+  mdev: ['Profile of the part of the card that the virtual machine gets.'],
+  pci: ['PCI address of the card.'],
+};
+
+const INFINIBAND: KeyTexts = {
+  hwaddr: ['New address of the interface: all 20 bytes, or the last 8.', 'as it is'],
+  mtu: ['Largest packet of the interface.', 'as it is'],
+  name: ['Name of the interface in the instance.', 'the next free one, such as `ib0`'],
+  parent: ['InfiniBand interface of the host. With `nictype=sriov`, the instance gets one of its virtual functions that is free.'],
+};
+
+const PROXY: KeyTexts = {
+  bind: ['Where connections are accepted: on the `host` or in the `instance`.', '`host`'],
+  connect: ['Where connections are forwarded to: `tcp:127.0.0.1:80`, `udp:...` or `unix:/path`.'],
+  gid: ['Group that owns the unix socket of `listen`.', '`0`'],
+  listen: ['Where connections are accepted: `tcp:0.0.0.0:80`, `udp:...` or `unix:/path`. Several ports are `80,90-99`.'],
+  mode: ['Permissions of the unix socket of `listen`.', '`0644`'],
+  nat: [
+    "Lets the kernel forward packets. This is faster and keeps the client's address, but needs a fixed address for the instance.",
+    '`false`',
+  ],
+  proxy_protocol: ["Sends the client's address to the service in the PROXY protocol.", '`false`'],
+  'security.gid': ['Group that the proxy runs as.', '`0`'],
+  'security.uid': ['User that the proxy runs as.', '`0`'],
+  uid: ['User who owns the unix socket of `listen`.', '`0`'],
+};
+
+/** Texts for the kinds of devices that can be attached. */
+export const DEVICE_TEXTS: Readonly<Partial<Record<DeviceKind, KeyTexts>>> = {
+  none: {},
+  disk: DISK,
+  'nic-bridged': NIC,
+  'nic-macvlan': NIC,
+  'nic-ovn': {
+    ...NIC,
+    'ipv4.address.external': ['Address of a network forward that the instance is seen with outside.', 'that of the network'],
+    'ipv6.address.external': ['Address of a network forward that the instance is seen with outside.', 'that of the network'],
+    'limits.priority': ['Priority of the limits among the QoS rules of OVN, up to 32767.', '`100`'],
+  },
+  'nic-ipvlan': IPVLAN,
+  'nic-p2p': NIC,
+  'nic-physical': { ...NIC, parent: ['Interface of the host that the instance gets. The host has it back when the instance stops.'] },
+  'nic-routed': ROUTED,
+  'nic-sriov': { ...NIC, parent: ['Interface of a card with SR-IOV. The instance gets one of its virtual functions that is free.'] },
+  'gpu-mdev': GPU,
+  'gpu-physical': GPU,
+  'gpu-sriov': GPU,
+  'infiniband-physical': INFINIBAND,
+  'infiniband-sriov': INFINIBAND,
+  pci: { address: ['PCI address of the device, such as `0000:03:00.0`.'] },
+  proxy: PROXY,
+  tpm: { path: ['Has no effect on virtual machines.'], pathrm: ['Has no effect on virtual machines.'] },
+  'unix-block': UNIX,
+  'unix-char': UNIX,
+  'unix-hotplug': USB,
+  usb: USB,
+};

@@ -1,0 +1,17 @@
+import { type Shape, flag, struct, text, timestamp } from '../values/go-json.schema.js';
+import type { InstanceBackupPost, InstanceBackupsPost } from './instance-backup.js';
+
+const instanceBackupsPostFields = {
+  name: text,
+  expires_at: timestamp,
+  instance_only: flag,
+  optimized_storage: flag,
+  compression_algorithm: text,
+} satisfies Shape<InstanceBackupsPost>;
+
+const instanceBackupPostFields = {
+  name: text,
+} satisfies Shape<InstanceBackupPost>;
+
+export const InstanceBackupsPostSchema = struct<InstanceBackupsPost>(instanceBackupsPostFields, ['target']);
+export const InstanceBackupPostSchema = struct<InstanceBackupPost>(instanceBackupPostFields);

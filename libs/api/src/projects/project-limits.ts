@@ -1,0 +1,241 @@
+import { invalid, messageOf } from '@incus/base/fault.js';
+
+import type { ConfigMap, DevicesMap } from '../values/config-map.js';
+import { isCpuTopology } from '../values/cpu-topology.js';
+import { parseInteger, quote } from '../values/go-text.js';
+import { cpuCount, parseCpuLimit } from '../instances/instance-limits.js';
+import type { ProjectStateResource } from './project.js';
+import { formatByteSizeIec, parseByteSize } from '../values/units.js';
+
+/** An instance as its project counts it: configuration and devices as they are in effect, profiles included. */
+export interface CountedInstance {
+  readonly name: string;
+  readonly type: 'container' | 'virtual-machine';
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** A custom volume as its project counts it. */
+export interface CountedVolume {
+  /** Undefined: it has no row yet. */
+  readonly id?: number;
+  readonly name: string;
+  readonly pool: string;
+  readonly config: ConfigMap;
+}
+
+export interface CountedProfile {
+  readonly name: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** Objects that count towards the limits of a project. */
+export interface CountedObjects {
+  readonly instances: readonly CountedInstance[];
+  readonly volumes: readonly CountedVolume[];
+}
+
+/** Everything in a project that its limits and restrictions are about, as it is or as it is about to be. */
+export interface ProjectContents extends CountedObjects {
+  readonly project: { readonly name: string; readonly config: ConfigMap };
+  /** Its own; those of the default project are judged where they are used. */
+  readonly profiles: readonly CountedProfile[];
+}
+
+/** Limits of what instances and volumes may use together. Each pool can have one of its own besides. */
+const SUMS = ['limits.cpu', 'limits.disk', 'limits.memory', 'limits.processes'] as const;
+const POOL_PREFIX = 'limits.disk.pool.';
+const UNLIMITED = -1;
+
+/** Virtual machines keep their configuration beside the disk, on a volume of this size unless they say otherwise. */
+const VM_STATE_SIZE = '100MiB';
+
+/** What a limit is about, as its value is read and shown. */
+const isSize = (key: string): boolean => key === 'limits.memory' || key.startsWith('limits.disk');
+
+export const poolOfLimit = (key: string): string | undefined => (key.startsWith(POOL_PREFIX) ? key.slice(POOL_PREFIX.length) : undefined);
+
+/** Limits of sums that are set. */
+const sumsOf = (config: ConfigMap): string[] =>
+  Object.entries(config)
+    .filter(([key, value]) => value !== '' && (SUMS.some((sum) => sum === key) || poolOfLimit(key) !== undefined))
+    .map(([key]) => key)
+    .sort();
+
+export const hasDiskLimit = (config: ConfigMap, pool: string): boolean => Boolean(config['limits.disk'] || config[`${POOL_PREFIX}${pool}`]);
+
+export const hasLimits = (config: ConfigMap): boolean =>
+  Object.entries(config).some(([key, value]) => key.startsWith('limits.') && value !== '');
+
+/** @throws Fault `invalid`, with what the value is of in front */
+function amount(key: string, value: string, owner: string): number {
+  try {
+    if (isSize(key)) {
+      if (value.endsWith('%')) throw invalid("Value can't be a percentage");
+      return parseByteSize(value);
+    }
+    if (key === 'limits.cpu' && isCpuTopology(value)) return cpuCount(parseCpuLimit(value)) ?? 0;
+    if (key === 'limits.cpu' && /[,-]/.test(value)) throw invalid("CPUs can't be pinned if project limits are used");
+    const parsed = parseInteger(value, 'int64', 'Atoi');
+    if (parsed.error !== undefined) throw invalid(parsed.error);
+    return Number(parsed.value);
+  } catch (cause) {
+    throw invalid(`Failed parsing ${quote(key)} for ${owner}: ${messageOf(cause)}`);
+  }
+}
+
+/** What is asked of objects that say nothing about what they use: refusal where a limit is to be kept, nothing in reports. */
+type Unset = 'refuse' | 'skip';
+
+/** One value that adds to a sum of the project. */
+interface Share {
+  /** The object, as messages name it. */
+  readonly owner: string;
+  readonly option: string;
+  readonly value: string;
+}
+
+function sharesOf({ instances, volumes }: CountedObjects, key: string, project: string): Share[] {
+  const ownerOf = (kind: string, name: string): string => `${kind} ${quote(name)} in project ${quote(project)}`;
+  if (!key.startsWith('limits.disk'))
+    return instances.map(({ name, config }) => ({ owner: ownerOf('instance', name), option: key, value: config[key] ?? '' }));
+  const pool = poolOfLimit(key);
+  const ofInstances = instances.flatMap(({ name, type, devices }): Share[] => {
+    const root = rootOf(devices);
+    if (pool !== undefined && root?.['pool'] !== pool) return [];
+    const owner = ownerOf('instance', name);
+    const state = type === 'virtual-machine' ? [{ owner, option: 'size.state', value: root?.['size.state'] || VM_STATE_SIZE }] : [];
+    return [{ owner, option: 'size', value: root?.['size'] ?? '' }, ...state];
+  });
+  const ofVolumes = volumes
+    .filter((volume) => pool === undefined || volume.pool === pool)
+    .map(({ name, config }) => ({ owner: ownerOf('custom volume', name), option: 'size', value: config['size'] ?? '' }));
+  return [...ofInstances, ...ofVolumes];
+}
+
+function missingText({ owner, option }: Share): string {
+  if (option !== 'size') return `${quote(option)} config, either directly or via a profile`;
+  return owner.startsWith('instance') ? '"size" config set on the root device either directly or via a profile' : '"size" config set';
+}
+
+/** A stored value below zero counts as zero: it must not make room for others. */
+function amountOf(key: string, share: Share, unset: Unset): number {
+  const { owner, value } = share;
+  if (value === '') {
+    if (unset === 'skip') return 0;
+    throw invalid(`${owner.slice(0, 1).toUpperCase()}${owner.slice(1)} has no ${missingText(share)}`);
+  }
+  try {
+    return Math.max(0, amount(key, value, owner));
+  } catch (error) {
+    if (unset === 'refuse') throw error;
+    // Pinned CPUs and shares of the host's memory are no amounts: reports leave them out.
+    return 0;
+  }
+}
+
+const rootOf = (devices: DevicesMap): Readonly<Record<string, string>> | undefined =>
+  Object.values(devices).find((device) => device['type'] === 'disk' && device['path'] === '/' && (device['pool'] ?? '') !== '');
+
+const sum = (shares: readonly Share[], key: string, unset: Unset): number =>
+  shares.reduce((used, share) => used + amountOf(key, share, unset), 0);
+
+const total = (contents: ProjectContents, key: string, unset: Unset): number =>
+  sum(sharesOf(contents, key, contents.project.name), key, unset);
+
+/** Zero and less mean "no limit" or "the default size" to the drivers, which is not what they would count as. */
+function requirePositive(key: string, shares: readonly Share[], stored: readonly Share[]): void {
+  const textOf = ({ owner, option, value }: Share): string => `${owner} ${option}=${value}`;
+  const known = new Set(stored.map(textOf));
+  const odd = shares.find((share) => amountOf(key, share, 'refuse') === 0 && !known.has(textOf(share)));
+  if (odd === undefined) return;
+  throw invalid(`${quote(odd.option)} of ${odd.owner} is ${quote(odd.value)}, but must be above 0 while the project has ${quote(key)}`);
+}
+
+const count = (contents: ProjectContents, type: CountedInstance['type']): number =>
+  contents.instances.filter((instance) => instance.type === type).length;
+
+const limitOf = (config: ConfigMap, key: string): number => {
+  const value = config[key] ?? '';
+  return value === '' ? UNLIMITED : amount(key, value, 'the project');
+};
+
+/**
+ * Whether a project keeps its limits, with what it is about to hold.
+ * @param change The objects that change. A sum that is above its limit already may stay there, but not grow.
+ * @throws Fault `invalid` that names the limit
+ */
+export function checkLimits(contents: ProjectContents, change?: { readonly before: CountedObjects; readonly after: CountedObjects }): void {
+  const { name, config } = contents.project;
+  for (const type of ['container', 'virtual-machine'] as const) {
+    const limit = limitOf(config, `limits.${type}s`);
+    if (limit >= 0 && count(contents, type) > limit)
+      throw invalid(`Reached maximum number of instances of type ${quote(type)} in project ${quote(name)}`);
+  }
+  const limit = limitOf(config, 'limits.instances');
+  if (limit >= 0 && contents.instances.length > limit) throw invalid(`Reached maximum number of instances in project ${quote(name)}`);
+  for (const key of sumsOf(config)) {
+    const isAbove = total(contents, key, 'refuse') > limitOf(config, key);
+    const before = change === undefined ? [] : sharesOf(change.before, key, name);
+    const after = sharesOf(change?.after ?? contents, key, name);
+    requirePositive(key, after, before);
+    if (isAbove && sum(after, key, 'skip') > sum(before, key, 'skip'))
+      throw invalid(`Reached maximum aggregate value ${quote(config[key] ?? '')} for ${quote(key)} in project ${quote(name)}`);
+  }
+}
+
+/**
+ * Whether limits can be set to what they are about to be.
+ * @param changed Keys of the project's configuration that change.
+ * @throws Fault `invalid` that tells what is used
+ */
+export function checkNewLimits(contents: ProjectContents, changed: readonly string[]): void {
+  const { name, config } = contents.project;
+  const counts: readonly (readonly [string, number, string])[] = [
+    ['limits.instances', contents.instances.length, 'total instances'],
+    ['limits.containers', count(contents, 'container'), 'instances of type container'],
+    ['limits.virtual-machines', count(contents, 'virtual-machine'), 'instances of type virtual-machine'],
+  ];
+  for (const [key, used, what] of counts) {
+    const limit = changed.includes(key) ? limitOf(config, key) : UNLIMITED;
+    if (limit >= 0 && limit < used)
+      throw invalid(
+        `Can't change ${quote(key)} in project ${quote(name)}: ${quote(key)} is too low: there currently are ${used} ${what} in project ${quote(name)}`,
+      );
+  }
+  for (const key of sumsOf(config).filter((each) => changed.includes(each))) {
+    const used = total(contents, key, 'refuse');
+    if (limitOf(config, key) < used) {
+      throw invalid(`${quote(key)} is too low: current total is ${quote(isSize(key) ? formatByteSizeIec(used, 1) : String(used))}`);
+    }
+  }
+}
+
+/** What a project uses and may use. @param networks How many networks it has. */
+export function projectResources(contents: ProjectContents, networks: number): Record<string, ProjectStateResource> {
+  const { config } = contents.project;
+  const summed = (key: string): ProjectStateResource => ({ Limit: limitOf(config, key), Usage: total(contents, key, 'skip') });
+  const counted = (key: string, used: number): ProjectStateResource => ({ Limit: limitOf(config, key), Usage: used });
+  const pools = Object.keys(config)
+    .sort()
+    .flatMap((key): [string, ProjectStateResource][] => {
+      const pool = poolOfLimit(key);
+      return pool !== undefined && limitOf(config, key) > 0 ? [[`disk.${pool}`, summed(key)]] : [];
+    });
+  const all: readonly (readonly [string, ProjectStateResource])[] = [
+    ...SUMS.map((key) => [key.slice('limits.'.length), summed(key)] as const),
+    ['containers', counted('limits.containers', count(contents, 'container'))],
+    ['virtual-machines', counted('limits.virtual-machines', count(contents, 'virtual-machine'))],
+    ['instances', counted('limits.instances', contents.instances.length)],
+    ['networks', counted('limits.networks', networks)],
+    ...pools,
+  ];
+  return Object.fromEntries([...all].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** How large an image may be that is added to a project, in bytes; undefined: as large as it likes. */
+export function imageBudget(contents: ProjectContents): number | undefined {
+  const limit = limitOf(contents.project.config, 'limits.disk');
+  return limit < 0 ? undefined : Math.max(0, limit - total(contents, 'limits.disk', 'refuse'));
+}

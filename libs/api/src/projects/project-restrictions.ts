@@ -1,0 +1,311 @@
+import { invalid } from '@incus/base/fault.js';
+
+import type { ConfigMap, DevicesMap } from '../values/config-map.js';
+import { isFalse, isFalseOrEmpty, isTrue, quote } from '../values/go-text.js';
+import type { ProjectContents } from './project-limits.js';
+import { parseRawIdmap, type RawIdmapEntry } from '../values/raw-idmap.js';
+
+/** What a restriction says where the project does not. Those that are not here say nothing. */
+const DEFAULTS: Readonly<Record<string, string>> = {
+  'restricted.backups': 'block',
+  'restricted.cluster.target': 'block',
+  'restricted.containers.nesting': 'block',
+  'restricted.containers.interception': 'block',
+  'restricted.containers.lowlevel': 'block',
+  'restricted.containers.privilege': 'unprivileged',
+  'restricted.virtual-machines.lowlevel': 'block',
+  'restricted.virtual-machines.nesting': 'allow',
+  'restricted.devices.unix-char': 'block',
+  'restricted.devices.unix-block': 'block',
+  'restricted.devices.unix-hotplug': 'block',
+  'restricted.devices.infiniband': 'block',
+  'restricted.devices.gpu': 'block',
+  'restricted.devices.usb': 'block',
+  'restricted.devices.pci': 'block',
+  'restricted.devices.proxy': 'block',
+  'restricted.devices.nic': 'managed',
+  'restricted.devices.disk': 'managed',
+  'restricted.snapshots': 'block',
+};
+
+export const isRestrictedProject = (config: ConfigMap): boolean => isTrue(config['restricted']);
+
+/** What a restriction is set to, by the project or by default. It means nothing unless the project is restricted. */
+export const restriction = (config: ConfigMap, key: string): string => config[key] ?? DEFAULTS[key] ?? '';
+
+/** Whether a restricted project blocks something altogether. */
+export const blocks = (config: ConfigMap, key: string): boolean => isRestrictedProject(config) && restriction(config, key) === 'block';
+
+/** Entries of a list in a project's configuration; none where it is not set. */
+export const listed = (config: ConfigMap, key: string): string[] =>
+  (config[key] ?? '')
+    .split(',')
+    .map((entry) => entry.trim())
+    .filter((entry) => entry !== '');
+
+/** Interception that can be allowed; other keys below `security.syscalls.intercept` are low-level. */
+const INTERCEPTION: ReadonlySet<string> = new Set([
+  'security.syscalls.intercept.bpf',
+  'security.syscalls.intercept.bpf.devices',
+  'security.syscalls.intercept.mknod',
+  'security.syscalls.intercept.mount',
+  'security.syscalls.intercept.mount.fuse',
+  'security.syscalls.intercept.setxattr',
+  'security.syscalls.intercept.sysinfo',
+]);
+
+const LOW_LEVEL_CONTAINER: ReadonlySet<string> = new Set([
+  'boot.host_shutdown_action',
+  'boot.host_shutdown_timeout',
+  'limits.memory.swap',
+  'linux.kernel_modules',
+  'raw.apparmor',
+  'raw.idmap',
+  'raw.lxc',
+  'raw.seccomp',
+  'security.guestapi.images',
+  'security.idmap.base',
+  'security.idmap.size',
+]);
+
+const LOW_LEVEL_VM: ReadonlySet<string> = new Set([
+  'boot.host_shutdown_action',
+  'boot.host_shutdown_timeout',
+  'limits.memory.hugepages',
+  'raw.apparmor',
+  'raw.idmap',
+  'raw.qemu',
+  'raw.qemu.conf',
+  'raw.qemu.qmp.early',
+  'raw.qemu.qmp.post-start',
+  'raw.qemu.qmp.pre-start',
+  'raw.qemu.scriptlet',
+]);
+
+const isLowLevelForContainers = (key: string): boolean =>
+  LOW_LEVEL_CONTAINER.has(key) || (key.startsWith('security.syscalls.intercept') && !INTERCEPTION.has(key));
+
+type Kind = 'container' | 'virtual-machine' | 'profile';
+
+/** Something that restrictions judge. */
+interface Judged {
+  readonly kind: Kind;
+  readonly name: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/**
+ * Whether a project keeps its restrictions, with what it is about to hold: instances as they are in effect, and profiles.
+ * @throws Fault `invalid` that names what is forbidden
+ */
+export function checkRestrictions(contents: ProjectContents): void {
+  const { project } = contents;
+  if (!isRestrictedProject(project.config)) return;
+  const judged: readonly Judged[] = [
+    ...contents.instances.map((instance) => ({ ...instance, kind: instance.type })),
+    ...contents.profiles.map((profile) => ({ ...profile, kind: 'profile' as const })),
+  ];
+  for (const each of judged) {
+    checkConfig(project, each);
+    for (const [name, device] of Object.entries(each.devices)) {
+      const reason = deviceRefusal(project.config, device);
+      if (reason !== undefined)
+        throw invalid(`Invalid device ${quote(name)} on ${each.kind} ${quote(each.name)} of project ${quote(project.name)}: ${reason}`);
+    }
+  }
+  const stray = contents.volumes.find(({ pool }) => !isListed(project.config, POOLS, pool));
+  if (stray !== undefined)
+    throw invalid(`Invalid custom volume ${quote(stray.name)} of project ${quote(project.name)}: ${poolRefusal(stray.pool)}`);
+}
+
+function checkConfig(project: ProjectContents['project'], judged: Judged): void {
+  const { kind } = judged;
+  const forContainers = kind !== 'virtual-machine';
+  const containersLowLevel = !forContainers || restriction(project.config, 'restricted.containers.lowlevel') === 'allow';
+  const vmsLowLevel = kind === 'container' || restriction(project.config, 'restricted.virtual-machines.lowlevel') === 'allow';
+  const where = `on ${kind} ${quote(judged.name)} of project ${quote(project.name)}`;
+  for (const [key, value] of Object.entries(judged.config)) {
+    if (key === 'raw.idmap' && !(containersLowLevel && vmsLowLevel)) {
+      const index = parseRawIdmap(value).findIndex((entry) => !isMappable(project.config, entry));
+      if (index >= 0) throw invalid(`Use of low-level "raw.idmap" element ${index} ${where} is forbidden`);
+      continue;
+    }
+    if ((!containersLowLevel && isLowLevelForContainers(key)) || (!vmsLowLevel && LOW_LEVEL_VM.has(key)))
+      throw invalid(`Use of low-level config ${quote(key)} ${where} is forbidden`);
+    const reason = forContainers ? configRefusal(project.config, key, value) : undefined;
+    if (reason !== undefined) throw invalid(`Invalid value ${quote(value)} for config ${quote(key)} ${where}: ${reason}`);
+  }
+  if (kind === 'container') checkIsolation(project.config, judged.config, where);
+  // A VM can run VMs unless it says otherwise.
+  if (
+    kind === 'virtual-machine' &&
+    blocks(project.config, 'restricted.virtual-machines.nesting') &&
+    !isFalse(judged.config['security.nesting'])
+  )
+    throw invalid(`Virtual machine nesting is forbidden ${where}: set "security.nesting" to "false"`);
+}
+
+/** A container that says nothing about it is not isolated. */
+function checkIsolation(restrictions: ConfigMap, config: ConfigMap, where: string): void {
+  if (restriction(restrictions, 'restricted.containers.privilege') !== 'isolated' || isTrue(config['security.idmap.isolated'])) return;
+  throw invalid(
+    `Invalid value ${quote(config['security.idmap.isolated'] ?? '')} for config "security.idmap.isolated" ${where}: Non-isolated containers are forbidden`,
+  );
+}
+
+function configRefusal(restrictions: ConfigMap, key: string, value: string): string | undefined {
+  if (key === 'security.nesting') {
+    const forbidden = restriction(restrictions, 'restricted.containers.nesting') === 'block' && isTrue(value);
+    return forbidden ? 'Container nesting is forbidden' : undefined;
+  }
+  if (key === 'security.privileged') {
+    const forbidden = restriction(restrictions, 'restricted.containers.privilege') !== 'allow' && isTrue(value);
+    return forbidden ? 'Privileged containers are forbidden' : undefined;
+  }
+  if (!INTERCEPTION.has(key) || isFalseOrEmpty(value)) return undefined;
+  return restriction(restrictions, 'restricted.containers.interception') === 'allow'
+    ? undefined
+    : 'Container syscall interception is forbidden';
+}
+
+/** Whether the host's ids of an entry of `raw.idmap` are among those that the project may use. */
+function isMappable(restrictions: ConfigMap, entry: RawIdmapEntry): boolean {
+  const covers = (key: string): boolean =>
+    listed(restrictions, key).some((range) => {
+      const [first = '', last = first] = range.split('-');
+      return Number(first) <= entry.hostId && entry.hostId + entry.count - 1 <= Number(last);
+    });
+  return (!entry.isUid || covers('restricted.idmap.uid')) && (!entry.isGid || covers('restricted.idmap.gid'));
+}
+
+/** Devices that are allowed or not, whatever they say. */
+const PLAIN_DEVICES: Readonly<Record<string, string>> = {
+  'unix-char': 'Unix character devices are forbidden',
+  'unix-block': 'Unix block devices are forbidden',
+  'unix-hotplug': 'Unix hotplug devices are forbidden',
+  infiniband: 'Infiniband devices are forbidden',
+  gpu: 'GPU devices are forbidden',
+  usb: 'USB devices are forbidden',
+  pci: 'PCI devices are forbidden',
+  proxy: 'Proxy devices are forbidden',
+};
+
+/** Why a device is forbidden, or undefined. */
+function deviceRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): string | undefined {
+  const type = device['type'] ?? '';
+  const plain = PLAIN_DEVICES[type];
+  if (plain !== undefined) return restriction(restrictions, `restricted.devices.${type}`) === 'allow' ? undefined : plain;
+  if (type === 'nic') return nicRefusal(restrictions, device);
+  return type === 'disk' ? diskRefusal(restrictions, device) : undefined;
+}
+
+function nicRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): string | undefined {
+  const { network = '', parent = '' } = device;
+  const rule = restriction(restrictions, 'restricted.devices.nic');
+  if (rule === 'block') return 'Network devices are forbidden';
+  if (rule !== 'allow' && network === '') return 'Only managed network devices are allowed';
+  const used = network === '' ? parent : network;
+  return used === '' || networkAllowed(restrictions, used, network !== '') ? undefined : 'Network not allowed in project';
+}
+
+function diskRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): string | undefined {
+  const { path = '', pool = '', source = '' } = device;
+  if (pool !== '' && !isListed(restrictions, POOLS, pool)) return poolRefusal(pool);
+  if (path === '/' && pool !== '') return undefined;
+  // What the daemon itself makes for a guest.
+  if (path === '' && (source === 'cloud-init:config' || source === 'agent:config')) return undefined;
+  const rule = restriction(restrictions, 'restricted.devices.disk');
+  if (rule === 'block') return 'Disk devices are forbidden';
+  if (pool !== '') return undefined;
+  if (rule !== 'allow') return 'Attaching disks not backed by a pool is forbidden';
+  return allowedDiskParent(restrictions, source) === undefined ? `Disk source path ${quote(source)} not allowed` : undefined;
+}
+
+/**
+ * Below which folder of the host a restricted project may have the source of a disk. It goes by the text of the path: where it
+ * is mounted, symbolic links on the way must not lead out of that folder.
+ * @returns Empty: anywhere. Undefined: nowhere.
+ */
+export function allowedDiskParent(restrictions: ConfigMap, source: string): string | undefined {
+  if (!isRestrictedProject(restrictions)) return '';
+  const parents = listed(restrictions, 'restricted.devices.disk.paths');
+  if (parents.length === 0) return '';
+  const wanted = cleanPath(source);
+  return parents.map(cleanPath).find((parent) => wanted === parent || wanted.startsWith(parent === '/' ? '/' : `${parent}/`));
+}
+
+/** A path without `.`, `..` and doubled slashes, without looking at any file. */
+export function cleanPath(path: string): string {
+  const parts: string[] = [];
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return `/${parts.join('/')}`;
+}
+
+/** Whether a project may see and use a network. */
+export function networkAllowed(restrictions: ConfigMap, network: string, managed: boolean): boolean {
+  if (isFalseOrEmpty(restrictions['restricted'])) return true;
+  const nics = restriction(restrictions, 'restricted.devices.nic');
+  if (nics === 'block') return false;
+  if (!managed && nics !== 'allow') return false;
+  return isListed(restrictions, 'restricted.networks.access', network);
+}
+
+/** Whether a list of a restricted project allows a name. A list that is not set allows all. */
+const isListed = (restrictions: ConfigMap, key: string, name: string): boolean =>
+  !isRestrictedProject(restrictions) || (restrictions[key] ?? '') === '' || listed(restrictions, key).includes(name);
+
+const POOLS = 'restricted.storage-pools.access';
+const poolRefusal = (pool: string): string => `Storage pool ${quote(pool)} is not accessible from this project`;
+
+/** Whether a project may see and use a storage pool. */
+export const poolAllowed = (config: ConfigMap, pool: string): boolean =>
+  config[`limits.disk.pool.${pool}`] !== '0' && isListed(config, POOLS, pool);
+
+/** @param host As in the server's URL: with the port, unless that is the default one. */
+export const imageServerAllowed = (restrictions: ConfigMap, host: string): boolean =>
+  isListed({ ...restrictions, [IMAGE_SERVERS]: restrictions[IMAGE_SERVERS]?.toLowerCase() ?? '' }, IMAGE_SERVERS, host);
+
+/** A download without a hash hands out whatever a URL serves, also on networks that only the daemon reaches. */
+export const unverifiedDownloadsAllowed = (restrictions: ConfigMap): boolean =>
+  !isRestrictedProject(restrictions) || (restrictions[IMAGE_SERVERS] ?? '') !== '';
+
+const IMAGE_SERVERS = 'restricted.images.servers';
+
+/** The cluster groups that a project may use. Undefined: all. */
+export const allowedGroups = (restrictions: ConfigMap): readonly string[] | undefined =>
+  isRestrictedProject(restrictions) && restrictions['restricted.cluster.groups']
+    ? listed(restrictions, 'restricted.cluster.groups')
+    : undefined;
+
+/** Whether a project may create and use a zone: one of those named, or below one. */
+export const zoneAllowed = (restrictions: ConfigMap, zone: string): boolean =>
+  !isRestrictedProject(restrictions) ||
+  listed(restrictions, 'restricted.networks.zones').some((allowed) => zone === allowed || zone.endsWith(`.${allowed}`));
+
+/** Volatile keys that say nothing the daemon relies on, or that users choose by other ways as well. */
+const isHarmlessVolatile = (key: string): boolean =>
+  ['volatile.apply_template', 'volatile.base_image', 'volatile.last_state.power'].includes(key) ||
+  key.endsWith('.apply_quota') ||
+  key.endsWith('.hwaddr');
+
+/**
+ * Volatile keys are the daemon's notes to itself: who may write them can make it do things. In restricted projects they are
+ * left to it unless low-level keys are allowed.
+ * @returns Keys of `next` that must not be set to what they are there.
+ */
+export function forbiddenVolatile(
+  restrictions: ConfigMap,
+  type: 'container' | 'virtual-machine',
+  current: ConfigMap,
+  next: ConfigMap,
+): string[] {
+  if (!isRestrictedProject(restrictions)) return [];
+  if (restriction(restrictions, `restricted.${type}s.lowlevel`) === 'allow') return [];
+  return Object.keys(next)
+    .filter((key) => key.startsWith('volatile.') && !isHarmlessVolatile(key) && current[key] !== next[key])
+    .sort();
+}

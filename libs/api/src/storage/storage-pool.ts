@@ -1,0 +1,26 @@
+/** `/1.0/storage-pools`. Fields are in the order of the contract. */
+
+import type { ConfigMap } from '../values/config-map.js';
+import type { ResourcesStoragePool } from '../host/resources.js';
+
+export interface StoragePoolsPost extends StoragePoolPut {
+  name: string;
+  driver: string;
+  /** Values that single cluster members get, by their names. Extension `x_member_config`; not in the contract. */
+  x_member_config?: Record<string, ConfigMap>;
+}
+
+export interface StoragePool extends StoragePoolPut {
+  name: string;
+  driver: string;
+  used_by: string[];
+  status: string;
+  locations: string[];
+}
+
+export interface StoragePoolPut {
+  config: ConfigMap;
+  description: string;
+}
+
+export type StoragePoolState = ResourcesStoragePool;

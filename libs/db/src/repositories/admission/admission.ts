@@ -1,0 +1,96 @@
+/**
+ * The gate for configuration. Every repository function that writes an instance, a profile or a custom volume calls it inside its
+ * transaction, before it writes; so it does not matter by which way the object arrives. Services call the same functions earlier,
+ * to refuse before they copy data. See docs/decisions/0023-one-gate-for-configuration.md.
+ */
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { CountedProfile } from '@incus/api/projects/project-limits.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
+import { judgedInstances } from '../project-contents.repository.js';
+import { findProject } from '../projects.repository.js';
+import type { StorageVolumeRecord, VolumeKey } from '../storage-volume-rows.js';
+import type { View } from '../../store/store.js';
+import type { Change, JudgedInstance } from './judged.js';
+import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
+import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
+
+/** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
+export function requireInstanceAllowed(view: View, { before, after }: Change<JudgedInstance>): void {
+  const known = before?.project === after.project ? before : undefined;
+  if (known === undefined) requireMemberAllowed(view, after.project, after.nodeId);
+  requireProjectRules(view, after.project, `instance ${known === undefined ? 'creation' : 'update'}`, {
+    instances: [{ before: known, after }],
+  });
+}
+
+/** @throws Fault `invalid`, or `not-found` for a missing custom volume */
+export function admitInstance(view: View, change: Change<JudgedInstance>): void {
+  requireInstanceAllowed(view, change);
+  requireVolumes(view, [change]);
+}
+
+/** Judges a profile, and what its instances become with it. @throws Fault as {@link admitInstance} */
+export function admitProfile(view: View, project: string, profile: Change<CountedProfile>, id?: number): void {
+  const attempted = `profile ${id === undefined ? 'creation' : 'update'}`;
+  const projects = new Set([project, ...(id === undefined ? [] : projectsUsing(view, id))]);
+  const isGuarded = (name: string): boolean => {
+    const found = findProject(view, name);
+    return found !== undefined && hasRules(found);
+  };
+  // A device that leaves the profile uncovers the one of an earlier profile, which may be a volume.
+  const losesDevice = Object.keys(profile.before?.devices ?? {}).some((name) => profile.after.devices[name] === undefined);
+  const matters = losesDevice || volumeDisks(profile.after.devices).length > 0 || [...projects].some(isGuarded);
+  const users = id !== undefined && matters ? usersOf(view, id, profile.after) : [];
+  for (const name of projects) {
+    const instances = users.filter(({ after }) => after.project === name);
+    requireProjectRules(view, name, attempted, { instances, profile: name === project ? profile : undefined });
+  }
+  requireVolumes(view, users);
+}
+
+const projectsUsing = (view: View, profileId: number): string[] =>
+  view
+    .all<{ name: string }>(
+      `SELECT DISTINCT pr.name FROM instances_profiles u JOIN instances i ON i.id = u.instance_id JOIN projects pr ON pr.id = i.project_id
+       WHERE u.profile_id = ? ORDER BY 1`,
+      profileId,
+    )
+    .map(({ name }) => name);
+
+function usersOf(view: View, id: number, content: CountedProfile): Change<JudgedInstance>[] {
+  const where = 'i.id IN (SELECT instance_id FROM instances_profiles WHERE profile_id = ?)';
+  const stored = judgedInstances(view, where, [id]);
+  return judgedInstances(view, where, [id], new Map([[id, content]])).map((after, index) => ({ before: stored[index], after }));
+}
+
+export type JudgedVolume = VolumeKey & Pick<StorageVolumeRecord, 'contentType' | 'config'>;
+
+/** Judges a volume of any type that is created, changed, renamed or moved. @throws Fault `invalid` */
+export function admitVolume(view: View, after: JudgedVolume, before?: StorageVolumeRecord): void {
+  if (after.type === 'image') return;
+  const known = before?.project === after.project ? before : undefined;
+  requireShortLists([after.config], [before?.config ?? {}]);
+  requireVolumeOptions(view, after, known?.config);
+  if (after.type !== 'custom') return;
+  requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, { volume: { before: known, after } });
+  if (isExclusive(after)) requireOneHolder(view, after, known);
+}
+
+/** For a new custom volume and the snapshots that come with it. @throws Fault `invalid`, `forbidden` */
+export function admitArrivingVolume(view: View, volume: JudgedVolume, snapshots: number): void {
+  admitVolume(view, volume);
+  requireSnapshotsAllowed(view, volume.project, snapshots);
+}
+
+/** Instances may already name a volume that does not exist yet, or that was shared so far. */
+function requireOneHolder(view: View, after: JudgedVolume, before: StorageVolumeRecord | undefined): void {
+  const hasNewName = before?.pool !== after.pool || before.name !== after.name;
+  const waiting = hasNewName ? instancesNaming(view, after).filter(({ nodeId }) => nodeId === after.nodeId) : [];
+  if (waiting.length === 0 && (before === undefined || isExclusive(before))) return;
+  const holders = new Set([...waiting, ...(before === undefined ? [] : holdersOf(view, before))].map(({ id }) => id));
+  if (holders.size < 2) return;
+  throw invalid(
+    `Block volume ${quote(after.name)} needs security.shared=true while ${holders.size} instances use it. Detach it from all but one`,
+  );
+}

@@ -1,0 +1,128 @@
+/** Limits and restrictions of projects, applied to a change that is not written yet. */
+import { Fault, faultFrom } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { checkDeviceHostAccess, checkVolumeHostAccess, type DeviceSurroundings } from '@incus/api/projects/project-host-access.js';
+import {
+  checkLimits,
+  type CountedInstance,
+  type CountedObjects,
+  type CountedProfile,
+  type CountedVolume,
+  hasLimits,
+} from '@incus/api/projects/project-limits.js';
+import { allowedGroups, blocks, checkRestrictions, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { configJson, parseConfig } from '../config-rows.js';
+import { networkTypeOf } from '../networks.repository.js';
+import { findNodeById } from '../nodes.repository.js';
+import { contentsOf } from '../project-contents.repository.js';
+import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects.repository.js';
+import type { View } from '../../store/store.js';
+import type { Change, JudgedInstance } from './judged.js';
+
+/** What one request changes in one project. An object that comes from another project is new here. */
+export interface ProjectChange {
+  readonly instances?: readonly Change<JudgedInstance>[];
+  readonly profile?: Change<CountedProfile> | undefined;
+  readonly volume?: Change<CountedVolume>;
+}
+
+export const hasRules = ({ config }: ProjectRecord): boolean => hasLimits(config) || isRestrictedProject(config);
+
+/**
+ * @param attempted For the message, such as `instance creation`.
+ * @throws Fault `invalid` that names the limit or restriction
+ */
+export function requireProjectRules(view: View, name: string, attempted: string, change: ProjectChange): void {
+  const project = findProject(view, name);
+  if (project === undefined || !hasRules(project)) return;
+  const { instances = [], profile, volume } = change;
+  const [before, after] = [side(change, 'before'), side(change, 'after')];
+  const stored = contentsOf(view, project);
+  const replaced = new Set(before.instances.map((instance) => instance.name));
+  const contents = {
+    project,
+    instances: [...stored.instances.filter((instance) => !replaced.has(instance.name)), ...after.instances],
+    profiles: [...stored.profiles.filter((one) => one.name !== profile?.before?.name), ...(profile === undefined ? [] : [profile.after])],
+    volumes: [...stored.volumes.filter(({ id }) => id !== volume?.before?.id), ...after.volumes],
+  };
+  const surroundings = surroundingsOf(view, project);
+  try {
+    checkLimits(contents, { before, after });
+    checkRestrictions(contents);
+    for (const one of instances)
+      checkDeviceHostAccess(project, { ...one.after, kind: one.after.type }, one.before?.devices ?? {}, surroundings);
+    if (profile !== undefined)
+      checkDeviceHostAccess(project, { ...profile.after, kind: 'profile' }, profile.before?.devices ?? {}, surroundings);
+  } catch (cause) {
+    throw faultFrom(`Failed checking if ${attempted} allowed`, cause);
+  }
+}
+
+function side({ instances = [], volume }: ProjectChange, which: 'before' | 'after'): CountedObjects {
+  const counted = ({ name, type, expandedConfig, expandedDevices }: JudgedInstance): CountedInstance => ({
+    name,
+    type,
+    config: expandedConfig,
+    devices: expandedDevices,
+  });
+  return { instances: instances.flatMap((change) => change[which] ?? []).map(counted), volumes: [volume?.[which] ?? []].flat() };
+}
+
+/** For the configuration of a volume of any type, before the volume is mounted with it. @throws Fault `invalid` */
+export function requireVolumeOptions(
+  view: View,
+  volume: { readonly project: string; readonly pool: string; readonly config: ConfigMap },
+  before: ConfigMap = {},
+): void {
+  const project = findProject(view, volume.project);
+  if (project !== undefined) checkVolumeHostAccess(project, volume.config, before, () => poolConfigOf(view, volume.pool));
+}
+
+/** For the member that an instance of the project is to be on. @throws Fault `forbidden` */
+export function requireMemberAllowed(view: View, project: string, nodeId: number): void {
+  const allowed = allowedGroups(findProject(view, project)?.config ?? {});
+  const node = allowed === undefined ? undefined : findNodeById(view, nodeId);
+  // A server that is not clustered has no identity.
+  if (node?.identity === undefined || node.groups.some((group) => allowed?.includes(group))) return;
+  throw new Fault(
+    'forbidden',
+    `Project isn't allowed to use this cluster member: ${quote(node.name)}. Use a member of group ${allowed?.map(quote).join(', ')}`,
+  );
+}
+
+/** For snapshots that arrive with an instance or a custom volume. @throws Fault `forbidden` */
+export function requireSnapshotsAllowed(view: View, project: string, count: number): void {
+  if (count > 0) refuseBlocked(view, project, 'snapshot', 'copy or export without them (--instance-only, --volume-only), delete them');
+}
+
+/** For backups that move with an instance or a custom volume. @throws Fault `forbidden` */
+export function requireBackupsAllowed(view: View, project: string, count: number): void {
+  if (count > 0) refuseBlocked(view, project, 'backup', 'delete the backups first');
+}
+
+function refuseBlocked(view: View, project: string, kind: 'snapshot' | 'backup', advice: string): void {
+  const key = `restricted.${kind}s`;
+  if (blocks(findProject(view, project)?.config ?? {}, key))
+    throw new Fault('forbidden', `Project ${quote(project)} doesn't allow for ${kind} creation: ${advice}, or set ${key}=allow`);
+}
+
+const surroundingsOf = (view: View, project: ProjectRecord): DeviceSurroundings => ({
+  isOvn: (network) => {
+    const row = view.get<{ type: number }>(
+      'SELECT n.type FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name = ? AND n.name = ?',
+      effectiveProjectOf(project, 'networks'),
+      network,
+    );
+    return row !== undefined && networkTypeOf(row.type) === 'ovn';
+  },
+  poolConfig: (pool) => poolConfigOf(view, pool),
+});
+
+const poolConfigOf = (view: View, pool: string): ConfigMap =>
+  parseConfig(
+    view.get<{ config: string }>(
+      `SELECT ${configJson('storage_pools_config', 'storage_pool_id', 'sp.id')} AS config FROM storage_pools sp WHERE sp.name = ?`,
+      pool,
+    )?.config ?? '{}',
+  );

@@ -1,0 +1,11 @@
+import { open } from 'node:fs/promises';
+
+/** Makes all earlier writes to the file survive a power cut. */
+export async function flushFile(path: string): Promise<void> {
+  const file = await open(path, 'r');
+  try {
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,151 @@
+import { createHash } from 'node:crypto';
+import { closeSync, constants, openSync } from 'node:fs';
+import type { Duplex } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import { invalid } from '@incus/base/fault.js';
+import type { DiskSpec } from '../../disk.js';
+import type { InstanceSpec, LiveOrder } from '../../driver.js';
+import { blockJobs, findBlockJob, mirrorUntilReady } from '../monitor/block-jobs.js';
+import { prepareFirmware } from '../firmware/firmware.js';
+import { MirrorTarget } from './mirror-target.js';
+import type { QmpClient } from '../monitor/qmp-client.js';
+import { diskNode } from '../devices/qemu-disks.js';
+import { nodeName, otherNode } from '../options/qemu-names.js';
+import { flushFile } from '../../../disk/flush-file.js';
+import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
+
+/**
+ * Disks of a machine that go to another pool of its member while it runs. QEMU writes to both places until it is decided which one
+ * stays: they are equal then, and either will do.
+ */
+
+const PREFIX = 'switch_';
+const LOOK_MS = 5;
+const NVRAM_NODE = 'qemu_nvram';
+
+/** Tells a later daemon where a job writes to. */
+const jobOf = (volumePath: string, node: string): string =>
+  `${PREFIX}${createHash('sha256').update(volumePath).digest('hex').slice(0, 16)}_${node}`;
+
+interface BlockDevice {
+  readonly inserted?: { readonly 'node-name'?: string };
+}
+
+/** A disk and the block node that has it when the machine starts. */
+interface SwitchedDisk {
+  readonly node: string;
+  readonly disk: ReadyDisk;
+}
+
+/** @param devices Of the disks in the volume. @throws Fault `invalid` for what cannot go */
+async function disksToCopy(after: InstanceSpec, devices: readonly string[]): Promise<readonly SwitchedDisk[]> {
+  const [tpm] = after.tpms ?? [];
+  if (tpm !== undefined) throw invalid(`The instance cannot change its pool while it runs: it has the TPM "${tpm}". Stop it first`);
+  const disks = (after.disks ?? []).filter(({ device }) => devices.includes(device));
+  const found = await Promise.all(disks.map(async (spec) => ({ node: nodeName(spec.device), disk: await readyDisk(spec) })));
+  const firmware = await prepareFirmware(after);
+  if (firmware?.kind !== 'uefi') return found;
+  const settings: DiskSpec = {
+    ...{ device: 'nvram', source: { path: firmware.nvram }, isOwn: true, kind: 'disk', readonly: false },
+    ...{ bus: 'virtio-scsi', cache: 'writeback', bootPriority: 0, limits: {} },
+  };
+  return [...found, { node: NVRAM_NODE, disk: await readyDisk(settings) }];
+}
+
+/** The part of `DiskMirrors` that copies a disk while the guest runs. */
+interface Mirrors {
+  mirror(device: string, serve: (socket: Duplex) => void, order: LiveOrder): Promise<void>;
+  finish(): Promise<void>;
+}
+
+/**
+ * Resolves when both places are equal and the guest is paused. The content of disks passes through the daemon, which keeps holes.
+ * QEMU can switch only to the target of a mirror, so a second mirror, which has nothing to copy, then goes to the disk itself.
+ * @param after With the places that they go to.
+ */
+export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: InstanceSpec, order: LiveOrder): Promise<void> {
+  const disks = await disksToCopy(after, order.disks);
+  const targets: MirrorTarget[] = [];
+  const joinLater: (() => Promise<void>)[] = [];
+  try {
+    for (const { node, disk } of disks) {
+      const nodes = await addOtherNode(monitor, node, disk);
+      const id = jobOf(after.volumePath, node);
+      const words = { what: 'copy', reason: 'is there room in the pool?' };
+      const join = (sync: 'full' | 'none'): Promise<void> =>
+        mirrorUntilReady(monitor, { 'job-id': id, ...nodes, sync }, { ...order, onProgress: () => undefined }, words);
+      if (node === NVRAM_NODE) await join('full');
+      else {
+        const target = await MirrorTarget.open(disk.path, { isBlank: false, signal: order.signal });
+        targets.push(target);
+        await mirrors.mirror(disk.spec.device, (socket) => target.serve(socket), order);
+        joinLater.push(() => join('none'));
+      }
+    }
+    await monitor.run('stop');
+    await mirrors.finish();
+  } finally {
+    // A failed write is the cause of a failed mirror, and replaces its error.
+    await Promise.all(targets.map((target) => target.close()));
+  }
+  for (const join of joinLater) await join();
+  // What the guest has been told is written survives a power cut.
+  await Promise.all(disks.map(({ disk }) => flushFile(disk.path)));
+}
+
+/** Opens the new place of a disk in QEMU. @returns The nodes of both places. */
+async function addOtherNode(
+  monitor: QmpClient,
+  node: string,
+  disk: ReadyDisk,
+): Promise<{ readonly device: string; readonly target: string }> {
+  const device = await currentNode(monitor, node);
+  const target = device === node ? otherNode(node) : node;
+  const isDirect = disk.spec.cache === 'none' && disk.canBypassCache;
+  const file = openSync(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
+  try {
+    const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: target });
+    await monitor.run('blockdev-add', { ...diskNode({ ...disk, path: `/dev/fdset/${set}` }), 'node-name': target });
+  } finally {
+    closeSync(file);
+  }
+  return { device, target };
+}
+
+/** From now on the disks are those of this volume. Does nothing where nothing was copied, also by an earlier daemon. */
+export async function settleDisks(monitor: QmpClient, volumePath: string): Promise<void> {
+  for (const { device, ready } of await blockJobs(monitor, PREFIX)) {
+    const goesThere = ready && device.startsWith(jobOf(volumePath, ''));
+    await (goesThere ? monitor.run('block-job-complete', { device }) : monitor.run('block-job-cancel', { device, force: true }));
+    while ((await findBlockJob(monitor, device)) !== undefined) await pause(LOOK_MS);
+  }
+  const used = new Set((await monitor.run<readonly BlockDevice[]>('query-block')).map(({ inserted }) => inserted?.['node-name']));
+  for (const name of await nodeNames(monitor)) {
+    const isPaired = [...used].some((one) => one !== undefined && otherNode(one) === name);
+    if (!isPaired || used.has(name)) continue;
+    await monitor.run('blockdev-del', { 'node-name': name });
+    await closeFiles(monitor, name);
+  }
+}
+
+const nodeNames = async (monitor: QmpClient): Promise<readonly string[]> =>
+  (await monitor.run<readonly { readonly 'node-name'?: string }[]>('query-named-block-nodes', { flat: true })).flatMap(
+    (node) => node['node-name'] ?? [],
+  );
+
+/** A disk that went to another pool has the other of its two names. */
+export const currentNode = async (monitor: QmpClient, name: string): Promise<string> => nodeAmong(await nodeNames(monitor), name);
+
+export const nodeAmong = (present: readonly (string | undefined)[], name: string): string =>
+  !present.includes(name) && present.includes(otherNode(name)) ? otherNode(name) : name;
+
+interface FileSet {
+  readonly 'fdset-id': number;
+  readonly fds: readonly { readonly opaque?: string }[];
+}
+
+/** Files that QEMU was given for a block node that is gone. */
+export async function closeFiles(monitor: QmpClient, node: string): Promise<void> {
+  for (const set of await monitor.run<readonly FileSet[]>('query-fdsets'))
+    if (set.fds.some(({ opaque }) => opaque === node)) await monitor.run('remove-fd', { 'fdset-id': set['fdset-id'] });
+}

@@ -1,0 +1,46 @@
+import { closeSync, constants, openSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { Fault } from '@incus/base/fault.js';
+import { flushFile } from '../../../disk/flush-file.js';
+import type { DiskSpec } from '../../disk.js';
+import type { InstanceSpec } from '../../driver.js';
+
+/** A disk with what the driver found out about its source. */
+export interface ReadyDisk {
+  readonly spec: DiskSpec;
+  /** Of the host, or a descriptor that QEMU was given. */
+  readonly path: string;
+  readonly isBlockDevice: boolean;
+  /** The file system can do without the host's cache. */
+  readonly canBypassCache: boolean;
+}
+
+/** @param made Where the driver has put what it made. @throws Fault naming the device */
+export async function readyDisk(spec: DiskSpec, made?: string): Promise<ReadyDisk> {
+  const path = made ?? ('path' in spec.source ? spec.source.path : undefined);
+  if (path === undefined) throw new Fault('invalid', `Device "${spec.device}" cannot be added while the instance runs`);
+  const found = await stat(path).catch((cause: NodeJS.ErrnoException) => {
+    throw new Fault(
+      'invalid',
+      `Failed to start device "${spec.device}": ${cause.code === 'ENOENT' ? 'its source is missing' : cause.message}`,
+    );
+  });
+  return { spec, path, isBlockDevice: found.isBlockDevice(), canBypassCache: canBypassCache(path) };
+}
+
+/** Some file systems, such as tmpfs, cannot do without the cache. */
+function canBypassCache(path: string): boolean {
+  try {
+    closeSync(openSync(path, constants.O_RDONLY | constants.O_DIRECT));
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EINVAL') return false;
+    throw error;
+  }
+}
+
+/** As {@link flushFile}, for the disks of these devices. */
+export async function flushDisks({ disks = [] }: Pick<InstanceSpec, 'disks'>, devices: readonly string[]): Promise<void> {
+  const paths = disks.flatMap(({ device, source }) => (devices.includes(device) && 'path' in source ? [source.path] : []));
+  await Promise.all(paths.map(flushFile));
+}

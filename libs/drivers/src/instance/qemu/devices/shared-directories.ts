@@ -1,0 +1,125 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { isWindows, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
+import { Fault, notImplemented } from '@incus/base/fault.js';
+import { NOBODY } from '../../../host/process.js';
+import type { IdRange, InstanceSpec, MountSpec } from '../../driver.js';
+import type { HelperProcesses } from '../host/helper-processes.js';
+
+/** The program that serves a folder of the host to a guest, in the places of distributions. */
+const PLACES = ['/usr/libexec/virtiofsd', '/usr/lib/qemu/virtiofsd', '/usr/lib/virtiofsd', '/usr/bin/virtiofsd'];
+
+export const findVirtiofsd = (): string | undefined => PLACES.find(existsSync);
+
+/** QEMU's own, until 7.2, takes its options in another form. */
+const OF_QEMU = '/usr/lib/qemu/virtiofsd';
+
+/** A folder that can be given to the guest. */
+export interface ReadyShare {
+  readonly spec: MountSpec;
+  /** Where the program that serves it listens, in the instance's run folder. Undefined: QEMU serves it itself. */
+  readonly socket: string | undefined;
+}
+
+/** Starts a program for each folder. @throws Fault naming the device */
+export async function serveDirectories(helpers: HelperProcesses, mounts: readonly MountSpec[]): Promise<ReadyShare[]> {
+  const shares: ReadyShare[] = [];
+  for (const mount of mounts) {
+    if (mount.shadowed === true) continue;
+    requireFolder(mount);
+    shares.push({ spec: mount, socket: isBy9p(mount, PLACES.some(existsSync)) ? undefined : await serveDirectory(helpers, mount) });
+  }
+  return shares;
+}
+
+/** LXD offers the agent's directory by virtiofs too, and kernels without 9p need that. QEMU cannot save such a device. */
+export const wantsConfigByVirtiofs = (spec: Pick<InstanceSpec, 'config'>): boolean =>
+  spec.config[VM_HARDWARE_KEY] === 'lxd' && !isWindows(spec.config) && !isTrue(spec.config['migration.stateful']);
+
+/** @returns Where virtiofsd serves the agent's directory. Undefined: the guest gets it by 9p only. */
+export async function serveConfig(helpers: HelperProcesses, spec: InstanceSpec, source: string): Promise<string | undefined> {
+  if (!wantsConfigByVirtiofs(spec) || !PLACES.some(existsSync)) return undefined;
+  // No device of an instance has a slash in its name.
+  const mount = { device: '/config', source, target: '', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
+  return serveDirectory(helpers, mount);
+}
+
+/** 9p stands in for a missing virtiofsd where it can do what is asked for. */
+export const isBy9p = ({ bus, made, owners }: Pick<MountSpec, 'bus' | 'made' | 'owners'>, hasVirtiofsd: boolean): boolean =>
+  bus === '9p' || (bus === undefined && !hasVirtiofsd && made === undefined && owners === undefined);
+
+function requireFolder({ device, isFile, made, bus, owners }: MountSpec): void {
+  if (owners !== undefined && bus === '9p') throw notImplemented(`io.bus=9p together with raw.idmap (device "${device}")`);
+  if (made?.kind === 'part' && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
+  if (isFile || (made !== undefined && made.kind !== 'part'))
+    throw notImplemented(`sharing of a single file with a virtual machine (device "${device}")`);
+}
+
+/** @returns Where it listens, in the instance's run folder. */
+export async function serveDirectory(helpers: HelperProcesses, spec: MountSpec): Promise<string> {
+  const { device } = spec;
+  requireFolder(spec);
+  const program = findVirtiofsd();
+  if (program === undefined)
+    throw new Fault('invalid', `Device "${device}" needs virtiofsd to share a folder: install the package "virtiofsd"`);
+  const command = (socket: string): [string, ...string[]] => {
+    const served = spec.made === undefined ? spec.source : join(helpers.folder, `${socket}.shared`);
+    return withRights(spec, served, helpers.sidecarPath, [program, ...optionsOf(program, socket, { ...spec, source: served })]);
+  };
+  return helpers.start({ device, purpose: 'share the folder', command });
+}
+
+/** Values of `io.cache` in the words of virtiofsd. QEMU's own cannot cache metadata alone. */
+const CACHES = { none: 'never', metadata: 'metadata', unsafe: 'always' } as const;
+const CACHES_OF_QEMU = { none: 'none', metadata: 'none', unsafe: 'always' } as const;
+
+/** Pure. A comma in a path is no new option. */
+export function optionsOf(
+  program: string,
+  socket: string,
+  { source, cache, threads }: Pick<MountSpec, 'source' | 'cache' | 'threads'>,
+): string[] {
+  const mode = cache === undefined ? 'auto' : (program === OF_QEMU ? CACHES_OF_QEMU : CACHES)[cache];
+  const common = [`--socket-path=${socket}`, ...(threads === undefined ? [] : [`--thread-pool-size=${threads}`])];
+  if (program === OF_QEMU) return [...common, '-f', '-o', `source=${source.replace(/[\\,]/g, '\\$&')},xattr,cache=${mode}`];
+  return [...common, `--shared-dir=${source}`, `--cache=${mode}`, '--xattr', '--announce-submounts'];
+}
+
+/** Lines of a map for a mount: from ids on disk to those of the guest. Without any of a kind, the guest's root is `nobody`. */
+function mapOf(owners: readonly IdRange[], wanted: 'uid' | 'gid'): string {
+  const ranges = owners.filter(({ kind }) => kind === wanted || kind === 'both');
+  return ranges.map(({ hostId, containerId, count }) => `${hostId} ${containerId} ${count}\n`).join('') || `${NOBODY} 0 1\n`;
+}
+
+/**
+ * The program sees what it serves through a mount of its own, which the guest cannot get around: read-only where the folder is, with
+ * the guest's owners, and without a way out when it is a part of something.
+ */
+function withRights(
+  { readonly, made, owners }: MountSpec,
+  served: string,
+  sidecarPath: string,
+  command: [string, ...string[]],
+): [string, ...string[]] {
+  const part = made?.kind === 'part' ? made : undefined;
+  if (!readonly && part === undefined && owners === undefined) return command;
+  const steps = [
+    part === undefined ? ['mount', '--bind', served, served] : [sidecarPath, 'stage', part.directory, part.path, served],
+    ...(owners === undefined ? [] : [[sidecarPath, 'idmap', served, mapOf(owners, 'uid'), mapOf(owners, 'gid')]]),
+    ...(readonly ? [['mount', '-o', 'remount,bind,ro', served]] : []),
+  ];
+  // The script only names its arguments: no path becomes part of it.
+  const lines = steps.map((words) => `${words.map((_word, index) => `"$${index + 1}"`).join(' ')}; shift ${words.length}`);
+  return [
+    'unshare',
+    '--mount',
+    '--propagation=private',
+    'sh',
+    '-euc',
+    [...lines, 'exec "$@"'].join('\n'),
+    'sh',
+    ...steps.flat(),
+    ...command,
+  ];
+}

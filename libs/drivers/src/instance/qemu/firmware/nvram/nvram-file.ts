@@ -1,0 +1,62 @@
+import { lstat, readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { type Fault, invalid } from '@incus/base/fault.js';
+import { ifPresent } from '../../../../host/if-present.js';
+import type { InstanceSpec } from '../../../driver.js';
+import type { Nvram } from '../../../nvram.js';
+import { NVRAM, prepareFirmware } from '../firmware.js';
+import { flushFile } from '../../../../disk/flush-file.js';
+import { damaged, readVariables, withVariables } from './variable-store.js';
+
+/** The size of the flash on ARM, which has the largest. */
+const FLASH_BYTES_MAX = 64 * 1024 * 1024;
+
+const withoutUefi = (): Fault => invalid('The instance has no UEFI variables: security.csm or raw.qemu gives it a different firmware');
+
+/** The file that the next start will use. */
+async function preparedFile(spec: InstanceSpec): Promise<string> {
+  const firmware = await prepareFirmware(spec);
+  if (firmware?.kind !== 'uefi') throw withoutUefi();
+  return firmware.nvram;
+}
+
+/** The file of a running machine, which must not be replaced. */
+async function fileInUse({ volumePath, config }: InstanceSpec): Promise<string> {
+  const target = isTrue(config['security.csm']) ? undefined : await ifPresent(readlink(join(volumePath, NVRAM)));
+  if (target === undefined) throw withoutUefi();
+  return join(volumePath, basename(target));
+}
+
+async function readFlash(path: string): Promise<Buffer> {
+  // An imported volume may hold anything under this name.
+  const found = await lstat(path);
+  if (!found.isFile() || found.size > FLASH_BYTES_MAX) throw damaged('it is not a flash image');
+  return readFile(path);
+}
+
+/** UEFI variables in the flash image in the instance's volume. */
+export const nvramFile: Nvram = {
+  async read(spec, isRunning) {
+    return readVariables(await readFlash(await (isRunning ? fileInUse(spec) : preparedFile(spec))));
+  },
+
+  async write(spec, variables) {
+    const path = await preparedFile(spec);
+    const flash = withVariables(await readFlash(path), variables);
+    const next = `${path}.new`;
+    await rm(next, { force: true });
+    try {
+      await writeFile(next, flash, { flag: 'wx', mode: 0o600, flush: true });
+      await rename(next, path);
+    } finally {
+      await rm(next, { force: true });
+    }
+    await flushFile(spec.volumePath);
+  },
+
+  async reset(spec) {
+    await rm(await preparedFile(spec));
+    await preparedFile(spec);
+  },
+};

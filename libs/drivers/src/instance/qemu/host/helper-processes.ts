@@ -1,0 +1,104 @@
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Fault } from '@incus/base/fault.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../../host/detached.js';
+import { readNote, writeNote } from '../../../host/note-file.js';
+import { VmConfinement } from './vm-confinement.js';
+
+const READY_WAIT_MS = 10_000;
+const LOOK_MS = 5;
+
+/** A program that serves one device of the guest, and ends with QEMU. */
+export interface Helper {
+  readonly device: string;
+  /** What it does, for when that fails. */
+  readonly purpose: string;
+  /** @param socket Where it is to listen, in the folder that it is started in. */
+  readonly command: (socket: string) => readonly [string, ...string[]];
+}
+
+interface NotedHelper extends ProcessIdentity {
+  readonly device: string;
+}
+
+/** The programs beside one machine's QEMU. They are noted, so that those of a start that failed are found. */
+export class HelperProcesses {
+  /** The machine's folder of run files, in which they are started. */
+  readonly folder: string;
+  readonly sidecarPath: string;
+  readonly confinement: VmConfinement;
+  private readonly file: string;
+
+  constructor({ runDir, sidecarPath }: { readonly runDir: string; readonly sidecarPath: string }, key: string) {
+    this.sidecarPath = sidecarPath;
+    this.folder = join(runDir, key);
+    this.confinement = new VmConfinement(this.folder);
+    this.file = join(this.folder, 'helpers.json');
+  }
+
+  /** @returns Its socket, in the machine's folder of run files. @throws Fault naming the device */
+  async start({ device, purpose, command }: Helper): Promise<string> {
+    const socket = this.socketOf(device);
+    await rm(join(this.folder, socket), { force: true });
+    const log = join(this.folder, `${socket}.log`);
+    const argv = command(socket);
+    const { exited } = await this.run(device, argv, log, { cwd: this.folder });
+    let how: string | undefined;
+    void exited.then((status) => (how = status));
+    for (const deadline = Date.now() + READY_WAIT_MS; !existsSync(join(this.folder, socket)); await pause(LOOK_MS)) {
+      if (how === undefined && Date.now() <= deadline) continue;
+      const reason = (await readFile(log, 'utf8')).trim().split('\n').at(-1) ?? '';
+      throw new Fault(
+        'internal',
+        `Failed to ${purpose} of device "${device}": ${argv[0]}: ${how ?? 'no answer'}${reason && `: ${reason}`}`,
+      );
+    }
+    return socket;
+  }
+
+  /** Starts swtpm, which is connected already: it has the socket as descriptor 3. @param cwd The directory with its state. */
+  async startConnected(device: string, argv: readonly [string, ...string[]], cwd: string, socket: number): Promise<void> {
+    const confined = await this.confinement.tpm(argv, cwd);
+    await this.run(device, confined, join(this.folder, `${this.socketOf(device)}.log`), { cwd, descriptors: [socket] });
+  }
+
+  private async run(
+    device: string,
+    argv: readonly [string, ...string[]],
+    log: string,
+    options: { readonly cwd: string; readonly descriptors?: readonly number[] },
+  ): Promise<{ readonly exited: Promise<string> }> {
+    const { pid, exited } = await startDetached(argv, log, options);
+    const found = inspectProcess(pid);
+    if (found !== undefined) await this.note([...(await this.noted()), { device, pid, startTicks: found.startTicks }]);
+    return { exited };
+  }
+
+  /** What is left when QEMU has ended or never came. @param device Default: all. */
+  async end(device?: string): Promise<void> {
+    const helpers = await this.noted();
+    const isOver = (helper: NotedHelper): boolean => device === undefined || helper.device === device;
+    for (const helper of helpers.filter(isOver)) {
+      signalProcess(helper, 'SIGKILL');
+      await rm(join(this.folder, this.socketOf(helper.device)), { force: true });
+    }
+    await this.note(helpers.filter((helper) => !isOver(helper) && isRunning(helper)));
+  }
+
+  /** Not the same in two folders: QEMU's own virtiofsd keeps a lock for each name, whatever folder the socket is in. */
+  private socketOf(device: string): string {
+    return `fs-${createHash('sha256').update(`${this.folder}/${device}`).digest('hex').slice(0, 16)}`;
+  }
+
+  private async noted(): Promise<readonly NotedHelper[]> {
+    return (await readNote<NotedHelper[]>(this.file)) ?? [];
+  }
+
+  private async note(helpers: readonly NotedHelper[]): Promise<void> {
+    if (helpers.length === 0) await rm(this.file, { force: true });
+    else await writeNote(this.file, helpers);
+  }
+}

@@ -1,0 +1,62 @@
+import { invalid } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import { runOk } from '../../../host/process.js';
+import { replacements } from '../../device-changes.js';
+import type { InstanceSpec } from '../../driver.js';
+import { pciSpecs, type PciSpec, type UsbSpec } from '../../host-device.js';
+import type { Hotplug } from './hotplug.js';
+import type { PciPassthrough } from '../devices/pci-passthrough.js';
+import { usbId } from '../devices/qemu-passthrough.js';
+
+type Hardware = Pick<InstanceSpec, 'usbs' | 'pcis' | 'nics'>;
+
+/** A machine that runs, or is about to. */
+export interface RunningHardware {
+  readonly live: Hotplug;
+  readonly functions: PciPassthrough;
+  readonly pid: number;
+}
+
+/** What devices on the host's PCI bus read and write stays in memory: all of the guest's, whatever limit QEMU has from us. */
+export const lockMemory = async (pid: number): Promise<void> =>
+  void (await runOk(['prlimit', '--pid', String(pid), '--memlock=unlimited:unlimited']));
+
+/** Gives a running guest hardware of the host, and takes it away. */
+export async function changeHardware(
+  { live, functions, pid }: RunningHardware,
+  before: Hardware,
+  after: Hardware,
+  undo: Undo,
+): Promise<void> {
+  const pcis = replacements(pciSpecs(before), pciSpecs(after));
+  for (const { device, kind } of [...pcis.removed, ...pcis.added])
+    if (kind !== 'function' && kind !== 'interface')
+      throw invalid(`Device "${device}" is a graphics card, which comes and goes only while the instance is stopped`);
+  const add = async (spec: PciSpec): Promise<void> => {
+    const passed = await functions.take([spec]);
+    await lockMemory(pid);
+    await functions.open(passed);
+    for (const one of passed) await live.addFunction(one);
+  };
+  const remove = async ({ device }: PciSpec): Promise<void> => {
+    await live.removeFunction(device);
+    await functions.giveBack(device);
+  };
+  undo.add('restore USB devices', () => followUsb(live, before.usbs ?? []));
+  await followUsb(live, after.usbs ?? []);
+  for (const pci of pcis.removed) {
+    undo.add(`add ${pci.device} again`, () => add(pci));
+    await remove(pci);
+  }
+  for (const pci of pcis.added) {
+    undo.add(`remove ${pci.device}`, () => remove(pci));
+    await add(pci);
+  }
+}
+
+/** Goes by what the guest has: devices come and go while no daemon looks. */
+async function followUsb(live: Hotplug, wanted: readonly UsbSpec[]): Promise<void> {
+  const present = await live.usbDevices();
+  for (const id of present) if (!wanted.some((usb) => usbId(usb) === id)) await live.removeUsb(id);
+  for (const usb of wanted) if (!present.includes(usbId(usb))) await live.addUsb(usb);
+}

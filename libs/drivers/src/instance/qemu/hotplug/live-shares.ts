@@ -1,0 +1,35 @@
+import { Fault } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import { connectToSocket } from '../../../host/unix-connection.js';
+import type { DeviceChanges } from '../../device-changes.js';
+import type { MountSpec } from '../../driver.js';
+import type { Hotplug } from './hotplug.js';
+import type { HelperProcesses } from '../host/helper-processes.js';
+import { serveDirectory } from '../devices/shared-directories.js';
+
+/** Changes the folders of a running guest. @param folder Of its run files. */
+export async function changeShares(
+  { live, helpers, folder }: { readonly live: Hotplug; readonly helpers: HelperProcesses; readonly folder: string },
+  { removed, added }: DeviceChanges<MountSpec>,
+  undo: Undo,
+): Promise<void> {
+  const add = async (mount: MountSpec): Promise<void> => {
+    const socket = await serveDirectory(helpers, mount);
+    await live.addShare(mount.device, await connectToSocket(folder, socket, { isForOther: true }));
+  };
+  const remove = async ({ device }: MountSpec): Promise<void> => {
+    await live.removeShare(device);
+    await helpers.end(device);
+  };
+  const fixed = [...removed, ...added].find(({ bus }) => bus === '9p');
+  if (fixed !== undefined)
+    throw new Fault('invalid', `Device "${fixed.device}" is shared by 9p, which cannot change while the instance runs: stop it first`);
+  for (const mount of removed) {
+    undo.add(`share the folder of ${mount.device} again`, () => add(mount));
+    await remove(mount);
+  }
+  for (const mount of added) {
+    undo.add(`stop sharing the folder of ${mount.device}`, () => remove(mount));
+    await add(mount);
+  }
+}

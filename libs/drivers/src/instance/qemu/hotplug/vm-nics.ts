@@ -1,0 +1,160 @@
+import { createHash } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Undo } from '@incus/base/undo.js';
+import { readNote, writeNote } from '../../../host/note-file.js';
+import { nicChanges } from '../../device-changes.js';
+import type { NicSpec } from '../../driver.js';
+import { adjustHostSide } from '../../nics/host-interface.js';
+import { NicHostSide } from '../../nics/nic-host-side.js';
+import { NicLimits } from '../../nics/nic-limits.js';
+import { addUnboundPort, bindPort, type HostPort } from '../../nics/ovn-ports.js';
+import type { Hotplug } from './hotplug.js';
+import type { ReadyNic } from '../devices/qemu-nics.js';
+import { makeTap, openTap, removeTaps } from '../devices/tap-devices.js';
+import { requireFreeHostNames } from '../../nics/host-names.js';
+
+interface MadeNics {
+  readonly nics: readonly ReadyNic[];
+  readonly descriptors: readonly number[];
+}
+
+interface StartOptions {
+  /** The host's kernel moves packets itself. */
+  readonly isInKernel: boolean;
+  /** The first open file that QEMU gets with its start. */
+  readonly firstDescriptor: number;
+  readonly queuesOf: (nic: NicSpec) => number;
+  /** The guest runs on another member until {@link VmNics.arrive}. */
+  readonly isArriving: boolean;
+}
+
+/** Interfaces of the host itself are passed as hardware: see `PciPassthrough`. */
+const hasTap = ({ kind }: NicSpec): boolean => kind !== 'physical';
+
+/** The host sides of one machine's interfaces, with their rules, routes and limits. What may exist is noted before it is made. */
+export class VmNics {
+  private readonly hostSide: NicHostSide;
+  private readonly limits: NicLimits;
+  private readonly file: string;
+  /** Lists the ports of OVN that wait for an arriving guest. */
+  private readonly unbound: string;
+
+  constructor(
+    runDir: string,
+    private readonly key: string,
+  ) {
+    this.hostSide = new NicHostSide(runDir, key);
+    this.limits = new NicLimits(runDir, key);
+    this.file = join(runDir, key, 'taps.json');
+    this.unbound = join(runDir, key, 'unbound-ports.json');
+  }
+
+  /** For a start. @returns Also the open files that QEMU is to get, which the caller closes. */
+  async make(all: readonly NicSpec[], { isInKernel, firstDescriptor, queuesOf, isArriving }: StartOptions): Promise<MadeNics> {
+    const nics = all.filter(hasTap);
+    await this.removeNoted();
+    await requireFreeHostNames(nics);
+    await this.note(nics);
+    await this.hostSide.prepare(nics);
+    const [ready, descriptors]: [ReadyNic[], number[]] = [[], []];
+    const give = (file: number): string => String(firstDescriptor + descriptors.push(file) - 1);
+    for (const spec of nics) {
+      const [ifname, queues] = [this.nameOf(spec), queuesOf(spec)];
+      await this.makeOne(spec, queues);
+      await (isArriving ? addUnboundPort(spec) : bindPort(spec));
+      // QEMU opens the others by name, while it still may.
+      const tap = spec.kind === 'macvlan' ? { fds: openTap(spec, ifname, queues).map(give) } : { ifname };
+      ready.push({ spec, tap, queues, isInKernel });
+    }
+    if (isArriving)
+      await writeNote(
+        this.unbound,
+        nics.map(({ hostName, ovnPort }) => ({ hostName, ovnPort })),
+      );
+    return { nics: ready, descriptors };
+  }
+
+  /** The guest runs here from now on. Safe to repeat, and for one that never was elsewhere. */
+  async arrive(): Promise<void> {
+    for (const port of (await readNote<HostPort[]>(this.unbound)) ?? []) await bindPort(port);
+    await rm(this.unbound, { force: true });
+  }
+
+  /** Changes the interfaces of a running guest. */
+  async change(had: readonly NicSpec[], wanted: readonly NicSpec[], live: Hotplug, undo: Undo): Promise<void> {
+    const [before, after] = [had.filter(hasTap), wanted.filter(hasTap)];
+    const { removed, added, adjusted } = nicChanges(before, after);
+    await requireFreeHostNames(after, before);
+    await this.note([...before, ...after]);
+    await this.hostSide.note([...before, ...after]);
+    for (const nic of removed) {
+      undo.add(`attach ${nic.device} again`, () => this.plug(nic, live));
+      await this.unplug(nic, live);
+    }
+    for (const nic of added) {
+      undo.add(`detach ${nic.device}`, () => this.unplug(nic, live));
+      await this.plug(nic, live);
+    }
+    for (const [old, nic] of adjusted) {
+      undo.add(`change ${nic.device} back`, () => this.adjust(nic, old, live));
+      await this.adjust(old, nic, live);
+    }
+    await this.note(after);
+  }
+
+  /** Safe to repeat, and where there was nothing. */
+  async clear(): Promise<void> {
+    await this.removeNoted();
+    await rm(this.unbound, { force: true });
+    await this.limits.end();
+    await this.hostSide.clear();
+  }
+
+  /** Forgets them too: later the names may be those of other interfaces. */
+  private async removeNoted(): Promise<void> {
+    await removeTaps((await readNote<string[]>(this.file)) ?? []);
+    await rm(this.file, { force: true });
+  }
+
+  private async plug(nic: NicSpec, live: Hotplug): Promise<void> {
+    await this.hostSide.change(undefined, nic);
+    const queues = await live.queuesFor(nic);
+    await this.makeOne(nic, queues);
+    await bindPort(nic);
+    await live.addNic(nic, openTap(nic, this.nameOf(nic), queues));
+    if (nic.isDisconnected === true) await live.setLink(nic);
+  }
+
+  /** Also one that was attached half-way. */
+  private async unplug(nic: NicSpec, live: Hotplug): Promise<void> {
+    await live.removeNic(nic.device);
+    await removeTaps([this.nameOf(nic)]);
+    await this.hostSide.change(nic, undefined);
+  }
+
+  private async adjust(before: NicSpec, after: NicSpec, live: Hotplug): Promise<void> {
+    if (before.isDisconnected !== after.isDisconnected) await live.setLink(after);
+    await this.hostSide.change(before, after);
+    if (after.kind === 'macvlan') return;
+    await adjustHostSide(before, after);
+    await this.limits.set(after, before);
+  }
+
+  private async makeOne(nic: NicSpec, queues: number): Promise<void> {
+    await makeTap(nic, this.nameOf(nic), queues);
+    if (nic.kind !== 'macvlan') await this.limits.set(nic, undefined);
+  }
+
+  private async note(nics: readonly NicSpec[]): Promise<void> {
+    await writeNote(
+      this.file,
+      nics.map((nic) => this.nameOf(nic)),
+    );
+  }
+
+  /** Host sides of macvlan interfaces have no name in the configuration. */
+  private nameOf({ device, hostName }: NicSpec): string {
+    return hostName === '' ? `mv${createHash('sha256').update(`${this.key}/${device}`).digest('hex').slice(0, 12)}` : hostName;
+  }
+}

@@ -1,0 +1,15 @@
+import type { InstanceSpec } from '../../driver.js';
+import { boundDevice } from '../../host-device.js';
+
+/** What keeps a machine from moving while it runs. Undefined: nothing. */
+export function liveObstacle(spec: InstanceSpec): string | undefined {
+  const { mounts, disks = [] } = spec;
+  const bound = boundDevice(spec);
+  if (bound !== undefined) return `device "${bound}" belongs to this host. Remove the device`;
+  const [share] = mounts;
+  if (share !== undefined) return `it shares the folder of device "${share.device}". Remove the device`;
+  const usb = spec.nics.find(({ bus }) => bus === 'usb');
+  if (usb !== undefined) return `interface "${usb.device}" is on the usb bus. Use another io.bus`;
+  const nvme = disks.find(({ bus }) => bus === 'nvme');
+  return nvme === undefined ? undefined : `device "${nvme.device}" is on the nvme bus. Use another io.bus`;
+}

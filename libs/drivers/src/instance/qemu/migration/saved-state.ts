@@ -1,0 +1,203 @@
+import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Fault, invalid } from '@incus/base/fault.js';
+import type { InstanceSpec } from '../../driver.js';
+import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
+import type { QmpClient } from '../monitor/qmp-client.js';
+import { flushFile } from '../../../disk/flush-file.js';
+import { settingsOf, type StartSettings, StartSettingsSchema } from '../process/start-settings.js';
+
+/** Before QEMU's own data: a line of JSON, filled up with blanks. */
+export const HEADER_BYTES = 64 * 1024;
+
+/** The second is for VMs with devices that the first release does not create: its members refuse them before any disk is sent. */
+const FORMATS = ['incus-machine-state-1', 'incus-machine-state-2'];
+
+/** As fast as it goes: QEMU would leave room for others. */
+const BYTES_PER_SECOND = 2 ** 40;
+
+/** Between two looks at a transfer that was cancelled, in milliseconds. */
+const LOOK_MS = 5;
+
+/** By which QEMU knows a file that it was given. */
+const FILE = 'qemu_state';
+
+/** A machine that was saved, or comes from another member. */
+export interface SavedState {
+  readonly layout: VmLayout;
+  /** Of a file or socket that is at the beginning of QEMU's data. */
+  readonly descriptor: number;
+  /** It still is at another member. */
+  readonly isArriving: boolean;
+}
+
+/** A machine that was saved to a file. */
+export interface StateFile extends SavedState {
+  readonly path: string;
+  readonly settings: StartSettings;
+}
+
+/** @param more What only whoever reads it knows. */
+export async function headerOf(monitor: QmpClient, more: object = {}): Promise<string> {
+  const layout = await layoutOf(monitor);
+  const header = JSON.stringify({ format: FORMATS[layout.hardware === undefined ? 0 : 1], layout, ...more });
+  if (Buffer.byteLength(header) > HEADER_BYTES) throw invalid('The VM has too many devices for its state to be saved');
+  return header + ' '.repeat(HEADER_BYTES - Buffer.byteLength(header));
+}
+
+/**
+ * Pauses a machine, writes it to a new file, and calls `next`. If either fails, there is no file.
+ * @throws Fault with QEMU's reason
+ */
+export async function writeThen(
+  monitor: QmpClient,
+  spec: InstanceSpec,
+  { path, signal, next }: { readonly path: string; readonly signal: AbortSignal; readonly next: () => Promise<void> },
+): Promise<void> {
+  await monitor.run('stop');
+  const descriptor = openSync(path, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW, 0o600);
+  try {
+    try {
+      writeSync(descriptor, await headerOf(monitor, { settings: settingsOf(spec) }));
+      await sendMemory(monitor, descriptor, signal);
+    } finally {
+      closeSync(descriptor);
+    }
+    await flushFile(path);
+    await next();
+  } catch (error) {
+    await rm(path, { force: true });
+    throw error;
+  }
+}
+
+/** The caller closes it. @throws Fault `invalid` for a file that is none of ours */
+export function openState(path: string): StateFile {
+  // An imported volume may hold a link or a pipe here.
+  const descriptor = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  try {
+    const header = Buffer.alloc(HEADER_BYTES);
+    const size = readSync(descriptor, header, 0, HEADER_BYTES, null);
+    const text = header.toString('utf8', 0, size);
+    const settings = StartSettingsSchema.safeParse(parsed(text).settings).data ?? {};
+    return { layout: layoutIn(text), descriptor, isArriving: false, path, settings };
+  } catch (error) {
+    closeSync(descriptor);
+    throw error;
+  }
+}
+
+export function layoutIn(header: string): VmLayout {
+  const { format, layout } = parsed(header);
+  const checked = LayoutSchema.safeParse(layout);
+  if (FORMATS.includes(format ?? '') && checked.success) return checked.data;
+  throw invalid('The saved state of the instance cannot be read: start it without the state');
+}
+
+function parsed(text: string): { readonly format?: string; readonly layout?: unknown; readonly settings?: unknown } {
+  try {
+    return (JSON.parse(text) as object | null) ?? {};
+  } catch {
+    // Another server's, or cut off.
+    return {};
+  }
+}
+
+/**
+ * Resolves when all is sent, with the guest standing still.
+ * @param descriptor A file or socket. @param beforeLast Called when the guest stands still, before its devices are sent.
+ * @throws Fault with QEMU's reason
+ */
+export async function sendMemory(
+  monitor: QmpClient,
+  descriptor: number,
+  signal: AbortSignal,
+  beforeLast?: () => Promise<void>,
+): Promise<void> {
+  await monitor.run('migrate-set-parameters', { 'max-bandwidth': BYTES_PER_SECOND });
+  await monitor.run('migrate-set-capabilities', {
+    capabilities: [{ capability: 'pause-before-switchover', state: beforeLast !== undefined }],
+  });
+  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate', { uri }), beforeLast));
+}
+
+/** For a machine that was started to take it. @throws Fault with QEMU's reason */
+export async function receiveMemory(monitor: QmpClient, { descriptor, isArriving }: SavedState, signal: AbortSignal): Promise<void> {
+  // The other end can take its disks back until this one runs.
+  await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'late-block-activate', state: isArriving }] });
+  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri })));
+}
+
+/** Gives QEMU a socket or a file for the duration of `use`. QEMU 11 takes only sockets and pipes as `fd:`; before 10 that is the safe way. */
+async function handOver(monitor: QmpClient, descriptor: number, use: (uri: string) => Promise<void>): Promise<void> {
+  // The running QEMU may be older than the installed one.
+  const { qemu } = await monitor.run<{ readonly qemu: { readonly major: number } }>('query-version');
+  if (qemu.major < 10 || !fstatSync(descriptor).isFile()) {
+    await monitor.runWith(descriptor, 'getfd', { fdname: FILE });
+    return use(`fd:${FILE}`);
+  }
+  const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(descriptor, 'add-fd', { opaque: FILE });
+  try {
+    await use(`file:/dev/fdset/${set},offset=${HEADER_BYTES}`);
+  } finally {
+    // Otherwise the deleted file would keep its space. Best effort: QEMU may have ended.
+    await monitor.run('remove-fd', { 'fdset-id': set }).catch(() => undefined);
+  }
+}
+
+/** States of a transfer that QEMU is busy with. */
+const UNDER_WAY: ReadonlySet<string> = new Set(['setup', 'active', 'device', 'pre-switchover', 'cancelling']);
+
+/** Ends what an earlier daemon began: nobody needs that memory any more. @returns Whether there was something to end. */
+export async function cancelTransfer(monitor: QmpClient): Promise<boolean> {
+  const isUnderWay = async (): Promise<boolean> =>
+    UNDER_WAY.has((await monitor.run<{ readonly status?: string }>('query-migrate')).status ?? '');
+  if (!(await isUnderWay())) return false;
+  await monitor.run('migrate_cancel');
+  while (await isUnderWay()) await pause(LOOK_MS);
+  return true;
+}
+
+async function migrated(
+  monitor: QmpClient,
+  signal: AbortSignal,
+  begin: () => Promise<unknown>,
+  beforeLast: () => Promise<void> = async () => undefined,
+): Promise<void> {
+  await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'events', state: true }] });
+  // Best effort: the caller reports the failure that led to it.
+  const cancel = (): void => void monitor.run('migrate_cancel').catch(() => undefined);
+  let stopListening = (): void => undefined;
+  const ended = new Promise<string>((resolve, reject) => {
+    const goOn = async (): Promise<void> => {
+      await beforeLast();
+      await monitor.run('migrate-continue', { state: 'pre-switchover' });
+    };
+    const giveUp = (error: unknown): void => {
+      cancel();
+      reject(error as Error);
+    };
+    stopListening = monitor.listen(({ event, data }) => {
+      const status = event === 'MIGRATION' ? String(data['status']) : '';
+      if (status === 'pre-switchover') goOn().catch(giveUp);
+      if (['completed', 'failed', 'cancelled'].includes(status)) resolve(status);
+    });
+  });
+  // Whoever fails before waits for it no more.
+  ended.catch(() => undefined);
+  try {
+    await begin();
+    signal.addEventListener('abort', cancel, { once: true });
+    if (signal.aborted) cancel();
+    const status = await Promise.race([ended, monitor.closed.then(() => 'gone')]);
+    if (status === 'completed') return;
+    if (signal.aborted) throw new Fault('internal', 'The transfer of the memory was cancelled');
+    if (status === 'gone') throw new Fault('internal', 'QEMU ended during the transfer of the memory');
+    const { 'error-desc': reason } = await monitor.run<{ readonly 'error-desc'?: string }>('query-migrate');
+    throw new Fault('internal', `The transfer of the memory failed${reason === undefined ? '' : `: ${reason}`}`);
+  } finally {
+    signal.removeEventListener('abort', cancel);
+    stopListening();
+  }
+}

@@ -1,0 +1,13 @@
+import type { InstanceSpec } from '../../driver.js';
+import { rawArguments } from './raw-options.js';
+
+/** In which order firmware tries disks and interfaces, by device: the highest `boot.priority` first. */
+export function bootOrder({ config, disks = [], nics }: Pick<InstanceSpec, 'config' | 'disks' | 'nics'>): ReadonlyMap<string, number> {
+  // QEMU gives index 0 to a kernel that it boots directly.
+  const first = rawArguments(config['raw.qemu']).includes('-kernel') ? 1 : 0;
+  const candidates = [
+    ...disks.map(({ device, bootPriority }) => ({ device, bootPriority })),
+    ...nics.map(({ device, bootPriority = 0 }) => ({ device, bootPriority })),
+  ];
+  return new Map(candidates.toSorted((a, b) => b.bootPriority - a.bootPriority).map(({ device }, index) => [device, first + index]));
+}

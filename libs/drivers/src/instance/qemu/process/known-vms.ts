@@ -1,0 +1,140 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { isRunning, type ProcessIdentity } from '../../../host/detached.js';
+import type { DriverEvents, InstanceSpec, StopTarget } from '../../driver.js';
+import { readRunRecord } from '../../run-record.js';
+import { endVm, endProcess, endUnrecorded } from './vm-end.js';
+import { filesOf, type QemuPaths } from './vm-start.js';
+import { doesNotRespond } from '../monitor/qmp-client.js';
+import { type VmEvents, RunningVm } from './running-vm.js';
+
+type Ref = Pick<InstanceSpec, 'id' | 'key'>;
+
+/** Time for QEMU to open its files and devices, in milliseconds. It takes about 100; huge pages take longer. */
+const START_WAIT_MS = 120_000;
+
+/** Time for a QEMU that an earlier daemon started, in milliseconds. One whose storage is out of reach may be silent for hours. */
+const FOUND_WAIT_MS = 5_000;
+
+interface Listener extends Pick<DriverEvents, 'problem' | 'diskLost'> {
+  reset(ref: Ref): void;
+  failing(ref: Ref, isFailing: boolean): void;
+  stopped(ref: Ref, target: StopTarget): void;
+}
+
+/** The virtual machines that run here, also those that an earlier daemon started. */
+export class KnownVms {
+  private readonly machines = new Map<string, RunningVm>();
+  /** Keys of those that run, and did not answer. */
+  private readonly unresponsive = new Set<string>();
+
+  constructor(
+    private readonly paths: QemuPaths,
+    private readonly tell: Listener,
+    private readonly foundWaitMs = FOUND_WAIT_MS,
+  ) {}
+
+  close(): void {
+    for (const machine of this.machines.values()) machine.close();
+    this.machines.clear();
+  }
+
+  has(key: string): boolean {
+    return this.machines.has(key);
+  }
+
+  /** @throws Fault `unavailable` when it runs and does not answer */
+  async find(ref: Ref): Promise<RunningVm | undefined> {
+    const known = this.machines.get(ref.key);
+    if (known !== undefined) return known;
+    const process = await this.processOf(ref);
+    if (process === undefined) return undefined;
+    if (this.unresponsive.has(ref.key)) throw doesNotRespond();
+    return this.adopt(ref, process, this.foundWaitMs);
+  }
+
+  /** As {@link find}, and asks those again that did not answer. @returns The process of one that still does not. */
+  async findAgain(ref: Ref): Promise<RunningVm | ProcessIdentity | undefined> {
+    const known = this.machines.get(ref.key);
+    if (known !== undefined) return known;
+    const process = await this.processOf(ref);
+    if (process === undefined) {
+      await endUnrecorded(filesOf(this.paths, ref.key).folder);
+      return undefined;
+    }
+    try {
+      return await this.adopt(ref, process, this.foundWaitMs);
+    } catch {
+      // It has ended, or it is reported as unresponsive and asked again.
+      const stillRuns = await this.processOf(ref);
+      if (stillRuns !== undefined) this.unresponsive.add(ref.key);
+      return stillRuns;
+    }
+  }
+
+  /** @throws Fault when it does not run, or does not answer */
+  async require(ref: Ref): Promise<RunningVm> {
+    const machine = await this.find(ref);
+    if (machine === undefined || !isRunning(machine.process)) throw notRunning();
+    return machine;
+  }
+
+  /** One that was just started. From here on its end is reported. @returns Undefined when it has ended already. */
+  started(ref: Ref, process: ProcessIdentity): Promise<RunningVm | undefined> {
+    return this.adopt(ref, process, START_WAIT_MS);
+  }
+
+  /** Also one that does not answer. */
+  async kill(ref: Ref): Promise<void> {
+    const machine = this.machines.get(ref.key);
+    if (machine !== undefined) return endVm(machine);
+    const process = await this.processOf(ref);
+    if (process === undefined) return;
+    await endProcess(process);
+    this.unresponsive.delete(ref.key);
+    if (!this.machines.has(ref.key)) this.tell.stopped(ref, 'stop');
+  }
+
+  /** After a start that failed, however far it came: nobody hears of its end. */
+  async abandon(ref: Ref): Promise<void> {
+    const machine = this.machines.get(ref.key);
+    if (machine !== undefined) machine.isSilent = true;
+    const process = await this.processOf(ref);
+    if (process !== undefined) await endProcess(process);
+    await machine?.ended;
+    this.machines.delete(ref.key);
+  }
+
+  private async processOf({ key }: Ref): Promise<ProcessIdentity | undefined> {
+    const record = await readRunRecord(this.paths.runDir, key);
+    return record !== undefined && isRunning(record.init) ? record.init : undefined;
+  }
+
+  private async adopt(ref: Ref, process: ProcessIdentity, waitMs: number): Promise<RunningVm | undefined> {
+    const { folder, consoleLog } = filesOf(this.paths, ref.key);
+    const current = (): Ref => ({ key: ref.key, id: machine?.id ?? ref.id });
+    const news: VmEvents = {
+      reset: () => this.tell.reset(ref),
+      failing: (isFailing) => this.tell.failing(current(), isFailing),
+      problem: (problem) => this.tell.problem?.(current(), problem),
+      diskLost: (loss, concerns) => this.tell.diskLost?.(current(), loss, concerns),
+    };
+    const machine: RunningVm | undefined = await RunningVm.connect(ref, process, { folder, consoleLog, waitMs }, news);
+    this.unresponsive.delete(ref.key);
+    if (machine === undefined) return undefined;
+    this.machines.set(ref.key, machine);
+    void machine.ended.then(() => this.onEnded(machine));
+    return machine;
+  }
+
+  private onEnded(machine: RunningVm): void {
+    if (this.machines.get(machine.key) === machine) this.machines.delete(machine.key);
+    if (machine.isSilent) return;
+    const isFenced = existsSync(join(this.paths.runDir, machine.key, 'fenced'));
+    this.tell.stopped({ key: machine.key, id: machine.id }, isFenced ? 'fenced' : machine.target);
+  }
+}
+
+/** In the words of the contract. */
+export const notRunning = (): Fault => new Fault('invalid', 'Instance is not running');

@@ -1,0 +1,229 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { isRunning, type ProcessIdentity } from '../../../host/detached.js';
+import { connectToSocket } from '../../../host/unix-connection.js';
+import type { StopTarget } from '../../driver.js';
+import type { DeviceMatch, DiskLoss } from '../../guest-reports.js';
+import { LostDisks } from '../devices/lost-disks.js';
+import { type HealthNews, VmHealth } from './vm-health.js';
+import { QmpClient, type QmpEvent } from '../monitor/qmp-client.js';
+import { readAgentStatus } from '../agent/agent-ports.js';
+import { SOCKETS } from '../command-line/qemu-config.js';
+import { SerialConsole } from './serial-console.js';
+
+/** Between two tries to reach a monitor, in milliseconds. */
+const LOOK_MS = 5;
+
+/** Time for a guest to reach its agent's device again, in milliseconds. An emulated one takes about one second. */
+const RETURN_MS = 10_000;
+
+interface Connections {
+  readonly monitor: QmpClient;
+  readonly console: SerialConsole;
+}
+
+export interface VmPlace {
+  /** With the sockets. */
+  readonly folder: string;
+  readonly consoleLog: string;
+  /** Time for QEMU to answer, in milliseconds. */
+  readonly waitMs: number;
+}
+
+/** What a machine says of itself while it runs. */
+export interface VmEvents extends HealthNews {
+  reset(): void;
+  diskLost(loss: DiskLoss, concerns: DeviceMatch): void;
+}
+
+/**
+ * One QEMU process and the connections to it. Nothing of it is needed to find the machine again.
+ *
+ * The end of the monitor's connection is the end of QEMU, which is certain when its process is gone.
+ */
+export class RunningVm {
+  /** How it is ending, once something said so. */
+  target: StopTarget = 'stop';
+  /** The guest's next reboot starts a new QEMU. False only where this daemon knows that the new one would be the same. */
+  needsNewProcess = true;
+  /** A start that failed is cleaned up without a word: the daemon never saw the machine run. */
+  isSilent = false;
+  /** Whether the agent in the guest runs. Undefined: it may have said so to an earlier daemon. */
+  private agentRuns: boolean | undefined;
+  private agentReturnsUntilMs = 0;
+  private plugging: Promise<void> | undefined;
+  /** The guest has the agent's device. An earlier daemon may have died while it was away. */
+  private isAgentPlugged = false;
+  private isNewArrival = false;
+  private closed = false;
+  readonly health: VmHealth;
+  readonly lostDisks: LostDisks;
+  private settleEnded = (): void => undefined;
+  /** Resolves when its process is gone. */
+  readonly ended = new Promise<void>((resolve) => (this.settleEnded = resolve));
+
+  private constructor(
+    /** Another one when its row was made anew while it ran. */
+    public id: number,
+    readonly key: string,
+    readonly process: ProcessIdentity,
+    private readonly place: VmPlace,
+    private connection: Connections,
+    private readonly news: VmEvents,
+  ) {
+    this.health = new VmHealth(() => this.monitor, news);
+    this.lostDisks = new LostDisks(
+      () => this.monitor,
+      (loss, concerns) => news.diskLost(loss, concerns),
+    );
+  }
+
+  /** Waits for a QEMU that has just been started. @returns Undefined when the process is gone. @throws Fault when it does not answer */
+  static async connect(
+    ref: { readonly id: number; readonly key: string },
+    process: ProcessIdentity,
+    place: VmPlace,
+    news: VmEvents,
+  ): Promise<RunningVm | undefined> {
+    const connection = await connections(process, place);
+    if (connection === undefined) return undefined;
+    const machine = new RunningVm(ref.id, ref.key, process, place, connection, news);
+    void machine.watch();
+    return machine;
+  }
+
+  get monitor(): QmpClient {
+    return this.connection.monitor;
+  }
+
+  get console(): SerialConsole {
+    return this.connection.console;
+  }
+
+  /** @param ask Asks the agent itself, where it may have said that it started before this daemon did. */
+  async hasAgent(ask: () => Promise<boolean>): Promise<boolean> {
+    await this.readAgentPort();
+    if (!this.isAgentReturning && (this.agentRuns === false || (this.agentRuns === true && this.isAgentPlugged))) return this.agentRuns;
+    // One that does not answer yet may be about to.
+    if (!(await ask())) return false;
+    this.agentReturnsUntilMs = 0;
+    this.isAgentPlugged = true;
+    return (this.agentRuns = true);
+  }
+
+  /** It runs on, and is out of reach until the guest has found the device. */
+  replugAgent(): void {
+    this.isAgentPlugged = false;
+    this.agentRuns = undefined;
+    this.agentReturnsUntilMs = Date.now() + RETURN_MS;
+  }
+
+  /** Several may find the agent's device missing: `plug` runs once for all of them. */
+  plugOnce(plug: () => Promise<void>): Promise<void> {
+    this.plugging ??= plug().finally(() => (this.plugging = undefined));
+    return this.plugging;
+  }
+
+  get isAgentReturning(): boolean {
+    return Date.now() < this.agentReturnsUntilMs;
+  }
+
+  /** QEMU has just started: there is no agent yet. */
+  isNew(): void {
+    this.isAgentPlugged = true;
+    this.agentRuns = false;
+  }
+
+  /** It has come by live migration, and nothing of the transfer is left to end. */
+  hasArrived(): void {
+    this.isNewArrival = true;
+  }
+
+  /** @returns Whether it has just arrived. True only once. */
+  takeArrival(): boolean {
+    const { isNewArrival } = this;
+    this.isNewArrival = false;
+    return isNewArrival;
+  }
+
+  /** Stops watching. The machine goes on. */
+  close(): void {
+    this.closed = true;
+    this.health.close();
+    this.lostDisks.close();
+    this.monitor.close();
+    this.console.close();
+  }
+
+  private async watch(): Promise<void> {
+    for (;;) {
+      const { monitor, console } = this.connection;
+      monitor.listen((event) => this.hear(event));
+      await monitor.closed;
+      console.close();
+      if (this.closed) return;
+      const next = await this.reconnect();
+      if (next === undefined) break;
+      this.connection = next;
+    }
+    this.health.close();
+    if (this.isSilent) this.lostDisks.close();
+    this.lostDisks.reportOpenTrays();
+    this.settleEnded();
+  }
+
+  /** For as long as it takes: QEMU may stand still with the storage below it. */
+  private async reconnect(): Promise<Connections | undefined> {
+    for (;;) {
+      const next = await connections(this.process, this.place).catch(() => 'no answer' as const);
+      if (next !== 'no answer') return next;
+    }
+  }
+
+  /** The agent writes a line when it starts, when it is connected and when it stops. */
+  private async readAgentPort(): Promise<void> {
+    const last = await readAgentStatus(this.monitor);
+    if (last !== '') this.agentRuns = last !== 'STOPPED';
+  }
+
+  private hear({ event, data }: QmpEvent): void {
+    this.health.hear({ event, data });
+    this.lostDisks.hear({ event, data });
+    if (event !== 'RESET') return;
+    // The reset has closed the trays, and the firmware would boot from the ejected ISO.
+    if (this.lostDisks.reportOpenTrays()) this.needsNewProcess = true;
+    this.news.reset();
+    // What it said before that is over. Best effort: the health check reports a monitor that does not answer.
+    void this.readAgentPort()
+      .then(() => this.isNew())
+      .catch(() => undefined);
+    if (data['guest'] !== true || !this.needsNewProcess) return;
+    this.target = 'reboot';
+    // A refusal is its end as well.
+    void this.monitor.run('quit').catch(() => undefined);
+  }
+}
+
+/** @returns Undefined when the process is gone. @throws Fault `internal` when it runs and does not answer */
+async function connections(process: ProcessIdentity, place: VmPlace): Promise<Connections | undefined> {
+  for (const deadline = Date.now() + place.waitMs; isRunning(process); await pause(LOOK_MS)) {
+    try {
+      return await connectOnce(place, deadline - Date.now());
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+    }
+  }
+  return undefined;
+}
+
+async function connectOnce({ folder, consoleLog }: VmPlace, waitMs: number): Promise<Connections> {
+  const stream = await connectToSocket(folder, SOCKETS.monitor);
+  // The kernel takes the connection of a QEMU that hangs.
+  const timer = setTimeout(() => stream.destroy(), waitMs);
+  const monitor = await QmpClient.open(stream).finally(() => clearTimeout(timer));
+  try {
+    return { monitor, console: new SerialConsole(await connectToSocket(folder, SOCKETS.console), consoleLog) };
+  } catch (error) {
+    monitor.close();
+    throw error;
+  }
+}

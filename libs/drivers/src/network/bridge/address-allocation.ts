@@ -1,0 +1,119 @@
+import { readdir, readFile } from 'node:fs/promises';
+import { Fault } from '@incus/base/fault.js';
+import type { BridgeSettings, FamilySettings } from '../config/bridge-settings.js';
+import { contains, eui64Address, formatIp, nthAddress, parseIp, type IpAddress, type IpFamily } from '../addresses/ip-address.js';
+import { hostFileName, parseHostLine } from './dnsmasq-hosts.js';
+import type { DnsmasqPaths } from './dnsmasq-args.js';
+import type { NicReservation } from '../driver.js';
+import { parseLeaseFile } from './leases.js';
+import { parseRange, type IpRange } from '../config/network-rules.js';
+import { unlessMissing } from '../links/link-files.js';
+
+/** What is taken on a network, and by whom. */
+export interface Allocations {
+  /** Reserved for this NIC already. */
+  readonly own: IpAddress | undefined;
+  /** Held by this NIC's MAC address as a DHCP lease. Only IPv4 leases tell. */
+  readonly leased: IpAddress | undefined;
+  /** Everything reserved or leased, by value. */
+  readonly used: ReadonlySet<bigint>;
+}
+
+function rangesOf(settings: BridgeSettings, family: IpFamily): IpRange[] {
+  const texts = family === 4 ? settings.dhcp4.ranges : settings.dhcp6.ranges;
+  return texts.flatMap((text) => {
+    const range = parseRange(text, undefined);
+    return typeof range === 'string' ? [] : [range];
+  });
+}
+
+function isValid(address: IpAddress, subnet: FamilySettings, ranges: readonly IpRange[]): boolean {
+  if (!contains(subnet.subnet, address)) return false;
+  return ranges.length === 0 || ranges.some(({ start, end }) => address.value >= start && address.value <= end);
+}
+
+/**
+ * A fixed address for a NIC that may use no other: the one it has, else its SLAAC address (IPv6), else the first free
+ * one of the DHCP ranges.
+ * @returns undefined when the network has no DHCP in this family.
+ * @throws Fault `internal` when the ranges are used up.
+ */
+export function allocateAddress(settings: BridgeSettings, family: IpFamily, hwaddr: string, taken: Allocations): IpAddress | undefined {
+  const net = family === 4 ? settings.ipv4 : settings.ipv6;
+  if (net === undefined || !net.dhcp) return undefined;
+  const ranges = rangesOf(settings, family);
+  for (const current of [taken.own, taken.leased]) if (current !== undefined && isValid(current, net, ranges)) return current;
+  const gateway = net.gateway.address.value;
+  const free = (value: bigint): boolean => value !== gateway && !taken.used.has(value);
+  // Without ranges of its own, DHCPv6 leaves it to the client, and that will take the address SLAAC gives it.
+  if (family === 6 && (!settings.dhcp6.stateful || ranges.length === 0)) {
+    const own = eui64Address(net.subnet, hwaddr);
+    if (own !== undefined && free(own.value)) return own;
+  }
+  const whole = { start: nthAddress(net.subnet, 1).value, end: nthAddress(net.subnet, family === 4 ? -2 : -1).value };
+  for (const { start, end } of ranges.length > 0 ? ranges : [whole]) {
+    // Ends after as many steps as there are taken addresses, at most.
+    for (let value = start; value <= end; value += 1n) if (free(value)) return { family, value };
+  }
+  throw new Fault('internal', 'No available IP could not be found');
+}
+
+const orNothing = async <T>(read: Promise<T>, nothing: T): Promise<T> => (await unlessMissing(read)) ?? nothing;
+
+/** Everything reserved or leased on a network, as its files have it. */
+export interface NetworkAddresses {
+  /** By file name. */
+  readonly reserved: ReadonlyMap<string, ReturnType<typeof parseHostLine>>;
+  readonly leases: ReturnType<typeof parseLeaseFile>['leases'];
+}
+
+export async function readAddresses(paths: Pick<DnsmasqPaths, 'hosts' | 'leases'>): Promise<NetworkAddresses> {
+  const names = await orNothing(readdir(paths.hosts), []);
+  const reserved = await Promise.all(names.map(async (name) => [name, await readReservation(paths, name)] as const));
+  return { reserved: new Map(reserved), leases: parseLeaseFile(await orNothing(readFile(paths.leases, 'utf8'), '')).leases };
+}
+
+/** What one file reserves: nothing where there is none. A network may have thousands, so nobody reads all of them for one. */
+export const readReservation = async (paths: Pick<DnsmasqPaths, 'hosts'>, fileName: string): Promise<ReturnType<typeof parseHostLine>> =>
+  parseHostLine(await orNothing(readFile(`${paths.hosts}/${fileName}`, 'utf8'), ''));
+
+type Fixed = Readonly<Record<'ipv4' | 'ipv6', string | undefined>>;
+
+/** Whether two interfaces are to have one fixed address. */
+export const sharesAddress = (a: Fixed, b: Fixed): boolean =>
+  (['ipv4', 'ipv6'] as const).some((field) => {
+    const [one, other] = [parseIp(a[field] ?? ''), parseIp(b[field] ?? '')];
+    return one !== undefined && other !== undefined && one.value === other.value;
+  });
+
+/** Without the fixed addresses that are reserved for another hardware address: dnsmasq would give them to neither. */
+export function yielded(nic: NicReservation, { reserved }: NetworkAddresses): NicReservation {
+  const others = [...reserved.values()].filter(({ hwaddr }) => hwaddr !== nic.hwaddr.toLowerCase());
+  const kept = (field: 'ipv4' | 'ipv6'): string | undefined => {
+    const mine = { ipv4: undefined, ipv6: undefined, [field]: nic[field] };
+    return others.some((other) => sharesAddress(other, mine)) ? undefined : nic[field];
+  };
+  return { ...nic, ipv4: kept('ipv4'), ipv6: kept('ipv6') };
+}
+
+/** Gives a NIC the addresses it is pinned to, where its configuration has none. */
+export function pinAddresses(settings: BridgeSettings, nic: NicReservation, there: NetworkAddresses): NicReservation {
+  const key = hostFileName(nic);
+  const own = there.reserved.get(key);
+  const hwaddr = nic.hwaddr.toLowerCase();
+  const value = (text: string | undefined): bigint[] => {
+    const ip = text === undefined ? undefined : parseIp(text);
+    return ip === undefined ? [] : [ip.value];
+  };
+  const pick = (family: IpFamily): string | undefined => {
+    const field = family === 4 ? 'ipv4' : 'ipv6';
+    if (nic[field] !== undefined || nic.pin?.includes(family) !== true) return nic[field];
+    const others = [...there.reserved].filter(([name]) => name !== key).flatMap(([, host]) => value(host[field]));
+    const leases = there.leases.filter((lease) => lease.address.includes(':') === (family === 6));
+    const leased = family === 4 ? leases.find((lease) => lease.hwaddr === hwaddr)?.address : undefined;
+    const used = new Set([...others, ...leases.flatMap((lease) => value(lease.address))]);
+    const address = allocateAddress(settings, family, hwaddr, { own: parseIp(own?.[field] ?? ''), leased: parseIp(leased ?? ''), used });
+    return address === undefined ? undefined : formatIp(address);
+  };
+  return { ...nic, ipv4: pick(4), ipv6: pick(6) };
+}

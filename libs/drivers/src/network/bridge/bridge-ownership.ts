@@ -1,0 +1,72 @@
+import { rm } from 'node:fs/promises';
+import { ipBatch } from '../../host/ip.js';
+import { readNote, writeNote } from '../../host/note-file.js';
+import type { BridgeParts, ObservedBridge, ObservedPort } from './bridge-links.js';
+import { exists, linkAttribute } from '../links/link-files.js';
+
+/** What the daemon has put on the host for a bridge. */
+interface BridgeNote extends BridgeParts {
+  readonly hwaddr: string;
+}
+
+/** The alias of a managed bridge. It goes with the interface. */
+const MARK = 'incus-managed';
+
+/**
+ * Tells a managed bridge and its addresses, routes and tunnels from the operator's.
+ *
+ * The network's directory alone proves nothing: it outlives a reboot or an evacuation, after which the operator may create a bridge of
+ * the same name. A directory without a note is from an earlier version; its bridge counts as managed, with everything on it.
+ */
+export class BridgeOwnership {
+  private readonly file: string;
+
+  constructor(
+    private readonly name: string,
+    private readonly dir: string,
+  ) {
+    this.file = `${dir}/link.json`;
+  }
+
+  /** @param hwaddr The address that the bridge is to have, if known. */
+  async ownsLink(hwaddr?: string): Promise<boolean> {
+    if (!(await exists(`/sys/class/net/${this.name}/bridge`)) || !(await exists(this.dir))) return false;
+    const note = await this.note();
+    if (note === undefined || (await linkAttribute(this.name, 'ifalias')) === MARK) return true;
+    // The operator may have set an alias of their own.
+    const present = await linkAttribute(this.name, 'address');
+    return present === note.hwaddr || present === hwaddr;
+  }
+
+  async markLink(): Promise<void> {
+    if ((await linkAttribute(this.name, 'ifalias')) === '') await ipBatch([`link set dev ${this.name} alias ${MARK}`]);
+  }
+
+  /** The part of an existing bridge that the daemon may change: what it has added, and what is wanted now. */
+  async ownPart(observed: { readonly bridge: ObservedBridge; readonly ports: readonly ObservedPort[] }, wanted?: BridgeParts) {
+    const note = await this.note();
+    if (note === undefined) return observed;
+    const isOwn = (part: keyof BridgeParts) => (item: string) => note[part].includes(item) || wanted?.[part].includes(item) === true;
+    const { bridge, ports } = observed;
+    return {
+      bridge: { ...bridge, addresses: bridge.addresses.filter(isOwn('addresses')), routes: bridge.routes.filter(isOwn('routes')) },
+      ports: ports.filter(({ name }) => isOwn('tunnels')(name)),
+    };
+  }
+
+  /** @param parts During a change, both the old and the new ones. */
+  async record(hwaddr: string, ...parts: readonly BridgeParts[]): Promise<void> {
+    const all = (part: keyof BridgeParts): string[] => [...new Set(parts.flatMap((one) => one[part]))];
+    const note: BridgeNote = { hwaddr, addresses: all('addresses'), routes: all('routes'), tunnels: all('tunnels') };
+    if (JSON.stringify(note) === JSON.stringify(await this.note())) return;
+    await writeNote(this.file, note).catch(async (error: NodeJS.ErrnoException) => {
+      // A full disk must not keep the network down. Without a note the bridge counts as managed, as in earlier versions.
+      if (error.code !== 'ENOSPC') throw error;
+      await rm(this.file, { force: true });
+    });
+  }
+
+  private note(): Promise<BridgeNote | undefined> {
+    return readNote(this.file);
+  }
+}

@@ -1,0 +1,408 @@
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
+import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
+import { macOfPattern } from '@incus/api/values/mac-pattern.js';
+import { enableForwarding4, enableForwarding6, ignoreRouters } from '../../host/forwarding.js';
+import { addLinks } from '../../host/added-links.js';
+import { ipBatch, ipShow } from '../../host/ip.js';
+import { applyNft } from '../../host/nft.js';
+import { readSysctl, setSysctl } from '../../host/sysctl.js';
+import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
+import { pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
+import { bridgeBatch, createLine, observeLines, parseObserved, tunnelBatch, tunnelRemoval, wantedParts } from './bridge-links.js';
+import { BridgeOwnership } from './bridge-ownership.js';
+import { defaultDevice } from '../config/tunnels.js';
+import { checkBridgeAddresses } from './bridge-addresses.js';
+import { canShareMac, checkBridgeConfig, checkNetworkName } from './bridge-rules.js';
+import { filtersBridges } from './bridge-netfilter.js';
+import { bridgeSettings, usesDnsmasq, type BridgeSettings } from '../config/bridge-settings.js';
+import { dnsmasqArgs, type DnsmasqPaths, type DnsmasqUser } from './dnsmasq-args.js';
+import { hostFileName, hostFiles, hostLine } from './dnsmasq-hosts.js';
+import { DnsmasqProcess } from './dnsmasq.process.js';
+import { releaseLeases } from './dhcp-release.js';
+import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, ReservedAddresses } from '../driver.js';
+import { convergeExternal, removeExternal } from './external-interfaces.js';
+import { interfaceState } from '../links/interface-state.js';
+import { listLeases } from './leases.js';
+import { exists, unlessMissing } from '../links/link-files.js';
+import { networkClearRuleset, rulesetOf } from '../firewall/nft-network.js';
+
+type Config = Readonly<Record<string, string>>;
+
+export interface BridgeDriverOptions {
+  /** The daemon's folder. dnsmasq's own user must be able to pass through it (mode 0711). */
+  readonly varDir: string;
+  /** Where dnsmasq's output goes. Default: `logs` below `varDir`. */
+  readonly logDir?: string;
+  /** The cluster certificate's fingerprint: bridges get MAC addresses that are stable and differ between clusters. */
+  readonly macSeed: () => string;
+  /** Of such addresses, by the network's id. */
+  readonly macPattern?: (network: number) => string | undefined;
+  /** This member's id, for bridges whose MAC address must differ between members. */
+  readonly memberId: () => number;
+  /** Let dnsmasq log every lease. */
+  readonly verbose?: boolean;
+  /** Told what is wrong but does not stop the network. */
+  readonly warn?: (message: string) => void;
+}
+
+/** Of a server that is in no cluster, and of the first member. */
+const FIRST_MEMBER_ID = 1;
+
+/**
+ * Managed Linux bridges with dnsmasq and nftables.
+ *
+ * 1. Work on one network never overlaps itself.
+ * 2. The network's folder exists before anything else of it does, and goes last. So an interface of the right name
+ *    without a folder is somebody else's, and is left alone. {@link BridgeOwnership} decides the other cases.
+ * 3. Nothing is kept in memory between calls: what is there is read from the host.
+ */
+export class BridgeDriver implements NetworkDriver {
+  readonly type = 'bridge';
+  private readonly busy = new Map<string, Promise<unknown>>();
+  private readonly servers = new Map<string, DnsmasqProcess>();
+  private forwarding6Done = false;
+
+  constructor(private readonly options: BridgeDriverOptions) {}
+
+  checkName(name: string): void {
+    checkNetworkName(name);
+  }
+
+  validate(name: string, config: Config): void {
+    checkNetworkName(name);
+    checkBridgeConfig(name, config);
+  }
+
+  validateAddresses(name: string, config: Config, former?: Config): void {
+    checkBridgeAddresses(name, config, former);
+  }
+
+  async fill(name: string, config: Config, taken: readonly string[] = []): Promise<Config> {
+    return this.resolveAuto(name, await withAddresses(config), taken);
+  }
+
+  async resolveAuto(name: string, config: Config, taken: readonly string[] = []): Promise<Config> {
+    const filled = await withSubnets(config, taken);
+    if (filled !== config) this.validate(name, filled);
+    return filled;
+  }
+
+  converge(network: NetworkSpec, reservations: readonly NicReservation[]): Promise<void> {
+    return this.alone(network.name, async () => {
+      this.validate(network.name, network.config);
+      const settings = bridgeSettings(network.name, network.config);
+      const isNew = await this.claim(network.name, settings.hwaddr ?? (await this.stableMac(network)));
+      await Undo.run(async (undo) => {
+        if (isNew) undo.add('remove the incomplete network', () => this.removeNow(network.name));
+        if (isNew || canShareMac(network.config)) await writeFile(this.ownMacMark(network.name), '');
+        await this.convergeHost(network, settings, reservations);
+      });
+    });
+  }
+
+  applyRules(network: NetworkSpec): Promise<void> {
+    return this.alone(network.name, async () => {
+      await applyNft(rulesetOf(network));
+      await this.letBack(network, bridgeSettings(network.name, network.config));
+    });
+  }
+
+  remove({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
+    checkNetworkName(name);
+    return this.alone(name, () => this.removeNow(name));
+  }
+
+  stop({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
+    checkNetworkName(name);
+    return this.alone(name, () => this.stopNow(name));
+  }
+
+  rename({ name }: Pick<NetworkSpec, 'id' | 'name'>, newName: string): Promise<void> {
+    checkNetworkName(name);
+    checkNetworkName(newName);
+    return this.alone(name, () =>
+      this.alone(newName, async () => {
+        if (await exists(`/sys/class/net/${newName}`)) throw alreadyExists(newName);
+        await this.stopNow(name);
+        await rm(this.paths(name).log, { force: true });
+        // Of a rename that was interrupted, the second run finds only the new folder.
+        if (await exists(this.folder(name))) await rename(this.folder(name), this.folder(newName));
+      }),
+    );
+  }
+
+  reserve(network: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses> {
+    return this.alone(network.name, async () => {
+      const settings = bridgeSettings(network.name, network.config);
+      if (!usesDnsmasq(settings)) return { ipv4: nic.ipv4, ipv6: nic.ipv6 };
+      const isFixed = nic.ipv4 !== undefined || nic.ipv6 !== undefined;
+      const there = isFixed ? await readAddresses(this.paths(network.name)) : undefined;
+      const own = there !== undefined && nic.yields === true ? yielded(nic, there) : nic;
+      const [pinned = own] = await this.pin(network.name, settings, [own]);
+      // Who is started or changed takes the address from a copy that does not run.
+      for (const [fileName, host] of there?.reserved ?? []) {
+        const isOther = host.hwaddr !== undefined && host.hwaddr !== nic.hwaddr.toLowerCase();
+        if (isOther && nic.yields !== true && sharesAddress(host, pinned)) this.dnsmasq(network.name).setHost(fileName, undefined);
+      }
+      this.dnsmasq(network.name).setHost(hostFileName(nic), hostLine(pinned, settings.dns.mode));
+      return { ipv4: pinned.ipv4, ipv6: pinned.ipv6 };
+    });
+  }
+
+  release(network: NetworkSpec, nic: NicRelease): Promise<void> {
+    return this.alone(network.name, async () => {
+      // A lease that lingers until it expires is no reason to keep an instance from being deleted.
+      if (nic.keepsLeases !== true)
+        await this.endLeases(network, nic).catch((error: unknown) => {
+          this.warn(`Failed to release leases of ${nic.instanceKey} on ${network.name}: ${messageOf(error)}`);
+        });
+      this.dnsmasq(network.name).setHost(hostFileName(nic), undefined);
+    });
+  }
+
+  private async endLeases(network: NetworkSpec, nic: NicRelease): Promise<void> {
+    const paths = this.paths(network.name);
+    const settings = bridgeSettings(network.name, network.config);
+    const holder = { hwaddr: nic.hwaddr ?? (await readReservation(paths, hostFileName(nic))).hwaddr, hostname: nic.dnsName };
+    const servers = { ipv4: settings.ipv4?.gateway.address, ipv6: settings.ipv6?.gateway.address };
+    await releaseLeases(readLeaseFile(paths), holder, servers);
+  }
+
+  async leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]> {
+    const leaseFile = readLeaseFile(this.paths(network.name));
+    return listLeases({ network: network.name, config: network.config, known, location, leaseFile });
+  }
+
+  state({ name }: Pick<NetworkSpec, 'name'>): Promise<NetworkState> {
+    return interfaceState(name);
+  }
+
+  /** @returns whether the network is new to this host. @throws Fault when the interface is somebody else's. */
+  private async claim(name: string, hwaddr: string): Promise<boolean> {
+    const folder = this.folder(name);
+    const known = await exists(folder);
+    const taken = await exists(`/sys/class/net/${name}`);
+    if (taken && !(await this.ownership(name).ownsLink(hwaddr))) throw alreadyExists(name);
+    await mkdir(folder, { recursive: true });
+    // Also one that was made under another umask: dnsmasq's own user has to get through.
+    await chmod(folder, 0o711);
+    await mkdir(this.logDir(), { recursive: true, mode: 0o700 });
+    return !known;
+  }
+
+  private async convergeHost(network: NetworkSpec, settings: BridgeSettings, reservations: readonly NicReservation[]): Promise<void> {
+    const { name } = network;
+    const hwaddr = settings.hwaddr ?? (await this.stableMac(network));
+    const isNew = !(await exists(`/sys/class/net/${name}`));
+    if (isNew) await ipBatch([createLine(name, hwaddr)]);
+    const [ownership, wanted] = [this.ownership(name), wantedParts(settings)];
+    await ownership.markLink();
+    await this.setInterfaceSysctls(name, settings);
+    // Looked at only now: turning IPv6 off takes its addresses along.
+    const present = isNew ? undefined : await this.observe(name);
+    const observed = present && (await ownership.ownPart(present, wanted));
+    const former = observed && { ...observed.bridge, tunnels: observed.ports.map((port) => port.name) };
+    await ownership.record(hwaddr, wanted, former ?? wanted);
+    const tunnels = tunnelBatch(name, settings, observed?.ports ?? [], await defaultDevice(settings.tunnels));
+    const links = bridgeBatch(name, settings, hwaddr, observed?.bridge);
+    await Promise.all([ipBatch(links), applyNft(rulesetOf(network)), this.enableForwarding(settings)]);
+    await addLinks(tunnels);
+    await ownership.record(hwaddr, wanted);
+    await convergeExternal(name, settings.externalInterfaces, `${this.folder(name)}/external.json`, this.warn);
+    await this.letBack(network, settings);
+    await this.convergeDnsmasq(name, settings, reservations, isNew);
+  }
+
+  /** Where bridged packets are forwarded by the firewall, an instance that calls itself by a forwarded address answers itself. */
+  private async letBack({ name, forwards = [] }: NetworkSpec, { externalInterfaces }: BridgeSettings): Promise<void> {
+    if (forwards.length === 0 || !((await filtersBridges(4)) || (await filtersBridges(6)))) return;
+    const others = new Set(externalInterfaces.map((external) => external.name));
+    for (const port of await readdir(`/sys/class/net/${name}/brif`)) {
+      if (others.has(port) || port.startsWith(`${name}-`)) continue;
+      // One that has just gone with its instance needs nothing.
+      await writeFile(`/sys/class/net/${name}/brif/${port}/hairpin_mode`, '1').catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error;
+      });
+    }
+  }
+
+  private async observe(name: string): Promise<ReturnType<typeof parseObserved>> {
+    const ports = await readdir(`/sys/class/net/${name}/brif`);
+    const mayHaveTunnels = ports.some((port) => port.startsWith(`${name}-`));
+    return parseObserved(await ipShow(observeLines(name, mayHaveTunnels)));
+  }
+
+  private async setInterfaceSysctls(name: string, settings: BridgeSettings): Promise<void> {
+    // Without it the kernel drops a new address of the same subnet together with the old one.
+    await setSysctl(`net/ipv4/conf/${name}/promote_secondaries`, '1');
+    // Instances hear of another MAC address at once, as when the server joins a cluster; else they miss the gateway for half a minute.
+    await setSysctl(`net/ipv4/conf/${name}/arp_notify`, '1');
+    const snooping = `/sys/class/net/${name}/bridge/multicast_snooping`;
+    // Kernels without the file never snoop.
+    if (await exists(snooping)) await writeFile(snooping, settings.snoopsMulticast ? '1' : '0');
+    const v6 = `net/ipv6/conf/${name}`;
+    if ((await readSysctl(`${v6}/disable_ipv6`)) === undefined) {
+      if (settings.ipv6 === undefined) return;
+      throw new Fault('internal', 'Network has ipv6.address but kernel IPv6 support is missing');
+    }
+    await ignoreRouters(name);
+    if (settings.ipv6 === undefined) {
+      // Else the host could be reached by a link-local address anybody can guess, or take one from a guest's router.
+      await setSysctl(`${v6}/disable_ipv6`, '1');
+    } else {
+      await setSysctl(`${v6}/disable_ipv6`, '0');
+      await setSysctl(`${v6}/autoconf`, '0');
+      await setSysctl(`${v6}/accept_dad`, '0');
+      await setSysctl(`${v6}/ndisc_notify`, '1');
+    }
+    const filtering = `/sys/class/net/${name}/bridge/vlan_filtering`;
+    // Kernels without VLAN filtering do not have the file; only NICs with VLANs miss it, and say so themselves.
+    if (await exists(filtering)) {
+      await writeFile(filtering, '1').catch((error: unknown) => {
+        this.warn(`Failed enabling VLAN filtering on ${name}: ${messageOf(error)}`);
+      });
+    }
+  }
+
+  private async enableForwarding({ ipv4, ipv6 }: BridgeSettings): Promise<void> {
+    if (ipv4?.routing === true) await enableForwarding4();
+    if (ipv6?.routing !== true) return;
+    // The pass over all interfaces is for what came before us; later ones inherit the default.
+    if (this.forwarding6Done && (await readSysctl('net/ipv6/conf/all/forwarding')) === '1') return;
+    await enableForwarding6();
+    this.forwarding6Done = true;
+  }
+
+  private async convergeDnsmasq(name: string, settings: BridgeSettings, nics: readonly NicReservation[], restart: boolean): Promise<void> {
+    const paths = this.paths(name);
+    const dnsmasq = this.dnsmasq(name);
+    if (!usesDnsmasq(settings)) {
+      await dnsmasq.stop();
+      return rm(paths.leases, { force: true });
+    }
+    const args = dnsmasqArgs(name, settings, paths, await unprivilegedUser(), this.options.verbose === true);
+    const pinned = await this.pin(name, settings, nics);
+    await dnsmasq.converge({ args, raw: settings.rawDnsmasq, hosts: hostFiles(pinned, settings.dns.mode), restart });
+  }
+
+  /** Fills in the addresses of NICs that are pinned to one. The files are read only when there are such. */
+  private async pin(name: string, settings: BridgeSettings, nics: readonly NicReservation[]): Promise<NicReservation[]> {
+    if (!nics.some((nic) => (nic.pin ?? []).length > 0)) return [...nics];
+    const there = await readAddresses(this.paths(name));
+    const reserved = new Map(there.reserved);
+    const remember = (nic: NicReservation): void => {
+      const before = reserved.get(hostFileName(nic));
+      const [ipv4, ipv6] = [nic.ipv4 ?? before?.ipv4, nic.ipv6 ?? before?.ipv6];
+      reserved.set(hostFileName(nic), { hwaddr: nic.hwaddr, ipv4, ipv6, name: undefined });
+    };
+    // Configured addresses first: none of them may be picked for another NIC.
+    for (const nic of nics) remember(nic);
+    return nics.map((nic) => {
+      const pinned = pinAddresses(settings, nic, { ...there, reserved });
+      remember(pinned);
+      return pinned;
+    });
+  }
+
+  private async stopNow(name: string): Promise<void> {
+    // Firewall chains of this name would belong to another daemon on the host.
+    if (!(await exists(this.folder(name)))) return;
+    const ownership = this.ownership(name);
+    const link = await ownership.ownsLink();
+    const removeLink = async (): Promise<void> => {
+      if (!link) return;
+      const ports = await readdir(`/sys/class/net/${name}/brif`);
+      const observed = ports.some((port) => port.startsWith(`${name}-`)) ? await this.observe(name) : undefined;
+      const own = observed && (await ownership.ownPart(observed));
+      await ipBatch([...tunnelRemoval(name, own?.ports ?? []), `link del dev ${name}`]);
+    };
+    // The kernel takes tens of milliseconds to let go of an interface; the rest is done meanwhile.
+    const outcomes = await Promise.allSettled([removeLink(), this.dnsmasq(name).stop(), applyNft(networkClearRuleset(name))]);
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  private async removeNow(name: string): Promise<void> {
+    const folder = this.folder(name);
+    await this.stopNow(name);
+    this.servers.delete(name);
+    await removeExternal(name, `${folder}/external.json`);
+    await rm(this.paths(name).log, { force: true });
+    await rm(folder, { recursive: true, force: true });
+  }
+
+  private async stableMac({ id, name, config }: NetworkSpec): Promise<string> {
+    const member = canShareMac(config) ? 0 : (await exists(this.ownMacMark(name))) ? this.options.memberId() : FIRST_MEMBER_ID;
+    const hash = createHash('sha256').update(`${this.options.macSeed()}.${member}.${id}`).digest('hex');
+    return macOfPattern(hash, this.options.macPattern?.(id));
+  }
+
+  private readonly warn = (message: string): void => this.options.warn?.(message);
+
+  /**
+   * Earlier versions gave bridges that need an address of their own the one of the first member, on every member. Such a bridge has
+   * no such file and keeps its address.
+   */
+  private ownMacMark(name: string): string {
+    return `${this.folder(name)}/own-mac`;
+  }
+
+  private ownership(name: string): BridgeOwnership {
+    return new BridgeOwnership(name, this.folder(name));
+  }
+
+  private folder(name: string): string {
+    return `${this.options.varDir}/networks/${name}`;
+  }
+
+  private logDir(): string {
+    return this.options.logDir ?? `${this.options.varDir}/logs`;
+  }
+
+  private paths(name: string): DnsmasqPaths {
+    const file = (suffix: string): string => `${this.folder(name)}/dnsmasq.${suffix}`;
+    return {
+      leases: file('leases'),
+      hosts: file('hosts'),
+      raw: file('raw'),
+      names: file('names'),
+      pid: file('pid'),
+      log: `${this.logDir()}/dnsmasq.${name}.log`,
+    };
+  }
+
+  private dnsmasq(name: string): DnsmasqProcess {
+    const known = this.servers.get(name) ?? new DnsmasqProcess(this.paths(name), (message) => this.warn(message));
+    this.servers.set(name, known);
+    return known;
+  }
+
+  /** Runs work on a network after all earlier work on it, however that ended. */
+  private async alone<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const before = this.busy.get(name) ?? Promise.resolve();
+    const mine = before.then(work, work);
+    this.busy.set(name, mine);
+    try {
+      return await mine;
+    } finally {
+      if (this.busy.get(name) === mine) this.busy.delete(name);
+    }
+  }
+}
+
+const alreadyExists = (name: string): Fault => new Fault('internal', `Network interface ${JSON.stringify(name)} already exists`);
+
+function readLeaseFile(paths: DnsmasqPaths): string {
+  return existsSync(paths.leases) ? readFileSync(paths.leases, 'utf8') : '';
+}
+
+/** The account dnsmasq drops to, as the stock daemon picks it. */
+async function unprivilegedUser(): Promise<DnsmasqUser> {
+  const [passwd, group] = await Promise.all(['/etc/passwd', '/etc/group'].map((path) => unlessMissing(readFile(path, 'utf8'))));
+  const first = (file: string | undefined, names: readonly string[]): string | undefined =>
+    names.find((name) => (file ?? '').split('\n').some((line) => line.startsWith(`${name}:`)));
+  return { user: first(passwd, ['incus', 'nobody']), group: first(group, ['incus', 'nogroup']) };
+}

@@ -1,0 +1,91 @@
+import { formatIp, nthAddress } from '../addresses/ip-address.js';
+import { gatewayText, MTU_DEFAULT, type BridgeSettings } from '../config/bridge-settings.js';
+
+export interface DnsmasqPaths {
+  readonly leases: string;
+  /** Folder with one file per NIC. */
+  readonly hosts: string;
+  /** Holds `raw.dnsmasq`; naming it also keeps dnsmasq from reading the host's own configuration. */
+  readonly raw: string;
+  /** Names of the host's own `/etc/hosts` that mean something to others. */
+  readonly names: string;
+  readonly pid: string;
+  readonly log: string;
+}
+
+export interface DnsmasqUser {
+  readonly user: string | undefined;
+  readonly group: string | undefined;
+}
+
+/** `10.0.0.5-10.0.0.9` as dnsmasq spells it. */
+const rangeText = (range: string): string => range.replaceAll('-', ',');
+
+function dhcpBase(paths: DnsmasqPaths): string[] {
+  return ['--dhcp-no-override', '--dhcp-authoritative', `--dhcp-leasefile=${paths.leases}`, `--dhcp-hostsfile=${paths.hosts}`];
+}
+
+function ipv4Args(settings: BridgeSettings, paths: DnsmasqPaths): string[] {
+  const { ipv4, dhcp4, dns, mtu } = settings;
+  if (ipv4 === undefined) return [];
+  const args = [`--listen-address=${gatewayText(ipv4)}`];
+  if (!ipv4.dhcp) return args;
+  args.push(...dhcpBase(paths));
+  const servers = dns.nameservers.filter((server) => server.family === 4).map(formatIp);
+  const force = (option: number, value: string): void => void args.push(`--dhcp-option-force=${option}${value === '' ? '' : `,${value}`}`);
+  if (dhcp4.gateway !== '') force(3, dhcp4.gateway);
+  // Nameservers of the other family only: an empty option keeps dnsmasq from announcing itself.
+  if (dns.nameservers.length > 0) force(6, servers.join(','));
+  if (mtu !== MTU_DEFAULT) force(26, String(mtu));
+  if (dns.search !== '') force(119, dns.search);
+  if (dhcp4.routes !== '') force(121, dhcp4.routes);
+  const whole = `${formatIp(nthAddress(ipv4.subnet, 2))}-${formatIp(nthAddress(ipv4.subnet, -2))}`;
+  for (const range of dhcp4.ranges.length > 0 ? dhcp4.ranges : [whole]) args.push('--dhcp-range', `${rangeText(range)},${dhcp4.expiry}`);
+  return args;
+}
+
+function ipv6Args(name: string, settings: BridgeSettings, paths: DnsmasqPaths): string[] {
+  const { ipv4, ipv6, dhcp6, dns, advertises } = settings;
+  if (ipv6 === undefined) return [];
+  const args = [`--listen-address=${gatewayText(ipv6)}`, ...(advertises ? ['--enable-ra'] : [])];
+  if (!ipv6.dhcp) {
+    if (advertises) args.push('--dhcp-range', `::,constructor:${name},ra-only`);
+  } else {
+    if (ipv4?.dhcp !== true) args.push(...dhcpBase(paths));
+    if (dhcp6.stateful) {
+      const whole = `${formatIp(nthAddress(ipv6.subnet, 2))}-${formatIp(nthAddress(ipv6.subnet, -1))}`;
+      const ranges = dhcp6.ranges.length > 0 ? dhcp6.ranges : [whole];
+      for (const range of ranges) args.push('--dhcp-range', `${rangeText(range)},${ipv6.subnet.prefix},${dhcp6.expiry}`);
+    } else if (advertises) {
+      args.push('--dhcp-range', `::,constructor:${name},ra-stateless,ra-names`);
+    }
+  }
+  if (dns.nameservers.length > 0) {
+    const servers = dns.nameservers.filter((server) => server.family === 6).map((server) => `[${formatIp(server)}]`);
+    args.push(`--dhcp-option-force=option6:dns-server${servers.length === 0 ? '' : `,${servers.join(',')}`}`);
+  }
+  return args;
+}
+
+/**
+ * Arguments of the network's dnsmasq, in the order of the stock daemon (tools of operators match on them).
+ *
+ * No ping before offering an address: it delays the lease by seconds. No pid file of its own: we write one that also
+ * holds the arguments.
+ */
+export function dnsmasqArgs(name: string, settings: BridgeSettings, paths: DnsmasqPaths, as: DnsmasqUser, verbose = false): string[] {
+  const { dns } = settings;
+  const args = ['--keep-in-foreground', '--strict-order', '--bind-interfaces', '--except-interface=lo', '--pid-file=', '--no-ping'];
+  args.push(`--interface=${name}`, '--dhcp-rapid-commit', '--no-negcache');
+  if (!verbose) args.push('--quiet-dhcp', '--quiet-dhcp6', '--quiet-ra');
+  args.push(...ipv4Args(settings, paths), ...ipv6Args(name, settings, paths));
+  if (dns.mode !== 'none') {
+    args.push('-s', dns.domain, '--interface-name', `_gateway.${dns.domain},${name}`, '-S', `/${dns.domain}/`);
+  }
+  args.push('--no-hosts');
+  if (!/^[ \t]*no-hosts[ \t]*$/m.test(settings.rawDnsmasq)) args.push(`--addn-hosts=${paths.names}`);
+  args.push(`--conf-file=${paths.raw}`);
+  if (as.user !== undefined) args.push('-u', as.user);
+  if (as.group !== undefined) args.push('-g', as.group);
+  return args;
+}

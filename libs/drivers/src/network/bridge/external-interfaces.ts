@@ -1,0 +1,103 @@
+import { rm } from 'node:fs/promises';
+import { Fault, faultFrom } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { ipBatch, ipShow } from '../../host/ip.js';
+import { readNote, writeNote } from '../../host/note-file.js';
+import { hostInterfaceType } from '../links/host-interfaces.js';
+import type { ExternalInterface } from '../config/bridge-settings.js';
+import type { IpLink } from '../links/interface-state.js';
+import { createVlan, isOwnVlan } from '../links/vlan-links.js';
+
+/** An interface we made a port of the bridge. The file is how a later run knows what to give back. */
+interface Attached {
+  readonly name: string;
+  /** We made it (a VLAN), so we take it away. */
+  readonly created: boolean;
+  /** See {@link isOwnVlan}. */
+  readonly isMarked?: boolean;
+}
+
+async function readAttached(path: string): Promise<Attached[]> {
+  return (await readNote<Attached[]>(path)) ?? [];
+}
+
+async function writeAttached(path: string, attached: readonly Attached[]): Promise<void> {
+  if (attached.length === 0) return rm(path, { force: true });
+  await writeNote(path, attached);
+}
+
+/** Undefined: there is no such interface. */
+export async function inspect(name: string): Promise<IpLink | undefined> {
+  if ((await hostInterfaceType(name)) === undefined) return undefined;
+  return (await ipShow([`addr show dev ${name}`]))[0]?.[0] as IpLink | undefined;
+}
+
+/** @throws Fault for an interface that the host uses otherwise */
+export function assertUsable(bridge: string, wanted: ExternalInterface, link: IpLink): void {
+  if (wanted.vlan !== undefined) {
+    const { vlan } = wanted;
+    const same = link.linkinfo?.info_kind === 'vlan' && link.link === vlan.parent && link.linkinfo.info_data?.['id'] === vlan.id;
+    const free = link.master === undefined || link.master === bridge;
+    if (!same || !free) throw new Fault('internal', `External interface ${JSON.stringify(wanted.name)} already in use`);
+  }
+  // An interface with an address carries the host's own traffic, which would end the moment it became a port.
+  if ((link.addr_info ?? []).some((address) => address.scope === 'global')) {
+    throw new Fault('internal', 'Only unconfigured network interfaces can be bridged');
+  }
+}
+
+async function detach(bridge: string, { name, created, isMarked }: Attached): Promise<void> {
+  const link = await inspect(name);
+  if (link === undefined) return;
+  if (created && (await isOwnVlan(name, isMarked))) await ipBatch([`link del dev ${name}`]);
+  else if (link.master === bridge) await ipBatch([`link set dev ${name} nomaster`]);
+}
+
+/**
+ * Makes the host's interfaces ports of the bridge, and gives back those that no longer are.
+ * @param statePath File that remembers what was attached.
+ * @param warn Told about interfaces that are not there: they may be plugged in later.
+ */
+export async function convergeExternal(
+  bridge: string,
+  wanted: readonly ExternalInterface[],
+  statePath: string,
+  warn: (message: string) => void,
+): Promise<void> {
+  const before = await readAttached(statePath);
+  if (wanted.length === 0 && before.length === 0) return;
+  const kept = before.filter((entry) =>
+    wanted.some(({ name, vlan }) => name === entry.name && (entry.created ? vlan !== undefined : true)),
+  );
+  for (const entry of before) if (!kept.includes(entry)) await detach(bridge, entry);
+  const attached = [...kept];
+  await writeAttached(statePath, attached);
+  for (const entry of wanted) {
+    const { name, vlan } = entry;
+    const link = await inspect(name);
+    if (link === undefined && vlan === undefined) {
+      warn(`Skipping attaching missing external interface ${name} to ${bridge}`);
+      continue;
+    }
+    const known = attached.some((other) => other.name === name);
+    if (link !== undefined) assertUsable(bridge, entry, link);
+    if (!known && link?.master !== undefined && link.master !== bridge)
+      throw new Fault('internal', `External interface ${quote(name)} is already a port of ${quote(link.master)}. Detach it there first`);
+    // Recorded before it is made: after a crash in between, removing what is not there is harmless.
+    if (!known) {
+      attached.push({ name, created: link === undefined, isMarked: true });
+      await writeAttached(statePath, attached);
+    }
+    if (link === undefined && vlan !== undefined)
+      await createVlan({ name, ...vlan }).catch((error: unknown) => {
+        throw faultFrom(`Failed to create external interface ${JSON.stringify(name)}`, error);
+      });
+    if (link?.master !== bridge || !link.flags.includes('UP')) await ipBatch([`link set dev ${name} master ${bridge} up`]);
+  }
+}
+
+/** Takes away the interfaces we made for the bridge; the others are freed with the bridge itself. */
+export async function removeExternal(bridge: string, statePath: string): Promise<void> {
+  for (const entry of await readAttached(statePath)) if (entry.created) await detach(bridge, entry);
+  await rm(statePath, { force: true });
+}

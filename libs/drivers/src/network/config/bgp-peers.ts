@@ -1,0 +1,41 @@
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import * as is from '@incus/api/values/value-checks.js';
+import type { KeyTexts } from '@incus/api/values/key-text.js';
+import type { Check } from '@incus/api/values/value-checks.js';
+import { PASSWORD_BYTES_MAX } from '../../host/signed-connection.js';
+
+/** `bgp.peers.NAME.<key>`, of bridges and physical networks. */
+export const BGP_PEER_RULES: Readonly<Record<string, Check>> = {
+  address: is.optional(is.isIp),
+  asn: is.optional(is.inRange(1, 4294967294)),
+  holdtime: is.optional(is.inRange(9, 65535)),
+  password: is.anything,
+};
+
+export const BGP_PEER_TEXTS: KeyTexts = {
+  address: ['Address of a router that is told by BGP what is reached through this server.'],
+  asn: ['Number of its autonomous system.'],
+  holdtime: ['Seconds of silence after which a session ends.', '`180`'],
+  password: ['Signs the connection (TCP MD5). At most 80 bytes.'],
+};
+
+/** @returns Undefined for a key that does not exist. @throws Fault `invalid` for one that is not complete. */
+export function bgpPeerRule(key: string): Check | undefined {
+  const [, , , name = '', ...more] = key.split('.');
+  if (name === '' || more.length > 0) throw invalid(`Invalid network configuration key: ${quote(key)}`);
+  return Object.hasOwn(BGP_PEER_RULES, name) ? BGP_PEER_RULES[name] : undefined;
+}
+
+/** @param former The stored configuration, whose passwords are not judged again. @throws Fault `invalid` naming the key */
+export function checkBgpPasswords(
+  network: string,
+  config: Readonly<Record<string, string>>,
+  former: Readonly<Record<string, string>> = {},
+): void {
+  for (const [key, value] of Object.entries(config))
+    if (/^bgp\.peers\.[^.]+\.password$/.test(key) && value !== former[key] && Buffer.byteLength(value) > PASSWORD_BYTES_MAX)
+      throw invalid(
+        `Invalid value for network ${quote(network)} option ${quote(key)}: A BGP password has at most ${PASSWORD_BYTES_MAX} bytes`,
+      );
+}

@@ -1,0 +1,121 @@
+import { Fault } from '@incus/base/fault.js';
+import { isTrue, isTrueOrEmpty, listItems } from '@incus/api/values/go-text.js';
+import { type Tunnel, tunnelNames, tunnelOf } from './tunnels.js';
+import { formatIp, networkOf, parseCidr, parseIp, type IpAddress, type IpInterface } from '../addresses/ip-address.js';
+import { canonicalConfig } from '../addresses/canonical-values.js';
+
+/** What a bridge does for one address family. */
+export interface FamilySettings {
+  readonly gateway: IpInterface;
+  readonly subnet: IpInterface;
+  readonly dhcp: boolean;
+  readonly firewall: boolean;
+  readonly routing: boolean;
+  /** Source address of outgoing traffic: the leaving interface's, or a fixed one. */
+  readonly nat: 'off' | 'masquerade' | IpAddress;
+  /** Networks reached through the bridge, canonical CIDR. */
+  readonly routes: readonly string[];
+}
+
+export interface ExternalInterface {
+  readonly name: string;
+  /** Set when the interface is a VLAN the driver creates if it is missing. */
+  readonly vlan: { readonly parent: string; readonly id: number } | undefined;
+  /** Of a tunnel that the driver makes for an OVN network: words of `ip link add` after the name. */
+  readonly tunnel?: string;
+}
+
+export type DnsMode = 'managed' | 'dynamic' | 'none';
+
+/** A validated bridge configuration, defaults filled in and text turned into values. */
+export interface BridgeSettings {
+  readonly mtu: number;
+  readonly hwaddr: string | undefined;
+  readonly externalInterfaces: readonly ExternalInterface[];
+  readonly tunnels: readonly Tunnel[];
+  readonly ipv4: FamilySettings | undefined;
+  readonly ipv6: FamilySettings | undefined;
+  readonly dhcp4: { readonly ranges: readonly string[]; readonly expiry: string; readonly gateway: string; readonly routes: string };
+  readonly dhcp6: { readonly ranges: readonly string[]; readonly expiry: string; readonly stateful: boolean };
+  readonly dns: { readonly mode: DnsMode; readonly domain: string; readonly search: string; readonly nameservers: readonly IpAddress[] };
+  /** Whether it sends router advertisements. */
+  readonly advertises: boolean;
+  readonly snoopsMulticast: boolean;
+  readonly rawDnsmasq: string;
+}
+
+export const MTU_DEFAULT = 1500;
+/** Leaves room for the encapsulation on an ordinary underlay. */
+const MTU_TUNNEL_DEFAULT = 1400;
+
+function familySettings(get: (key: string) => string, family: 4 | 6): FamilySettings | undefined {
+  const key = (suffix: string): string => get(`ipv${family}.${suffix}`);
+  const text = key('address');
+  if (text === '' || text === 'none') return undefined;
+  const gateway = parseCidr(text);
+  if (gateway === undefined) throw new Fault('internal', `Network address ${JSON.stringify(text)} was not resolved before use`);
+  const natAddress = parseIp(key('nat.address'));
+  const onByDefault = (suffix: string): boolean => isTrueOrEmpty(key(suffix));
+  return {
+    gateway,
+    subnet: networkOf(gateway),
+    dhcp: onByDefault('dhcp'),
+    firewall: onByDefault('firewall'),
+    routing: onByDefault('routing'),
+    nat: isTrue(key('nat')) ? (natAddress ?? 'masquerade') : 'off',
+    routes: listItems(key('routes')),
+  };
+}
+
+/** Of `bridge.external_interfaces`. */
+export const externalInterfacesOf = (list: string | undefined): ExternalInterface[] =>
+  listItems(list).map((entry) => {
+    const [name = '', parent, id] = entry.split('/').map((part) => part.trim());
+    return { name, vlan: parent === undefined || id === undefined ? undefined : { parent, id: Number(id) } };
+  });
+
+/** @param config Must have passed `checkBridgeConfig` and hold no `auto`. */
+export function bridgeSettings(network: string, given: Readonly<Record<string, string>>): BridgeSettings {
+  const config = canonicalConfig(given);
+  const get = (key: string): string => (Object.hasOwn(config, key) ? (config[key] ?? '') : '');
+  const tunnels = tunnelNames(config);
+  const mode = get('dns.mode');
+  return {
+    mtu: Number(get('bridge.mtu')) || (tunnels.length > 0 ? MTU_TUNNEL_DEFAULT : MTU_DEFAULT),
+    hwaddr: get('bridge.hwaddr').toLowerCase() || undefined,
+    externalInterfaces: externalInterfacesOf(get('bridge.external_interfaces')),
+    tunnels: tunnels.flatMap((name) => tunnelOf(get, network, name) ?? []),
+    ipv4: familySettings(get, 4),
+    ipv6: familySettings(get, 6),
+    dhcp4: {
+      ranges: listItems(get('ipv4.dhcp.ranges')),
+      expiry: get('ipv4.dhcp.expiry') || '1h',
+      gateway: get('ipv4.dhcp.gateway'),
+      routes: get('ipv4.dhcp.routes').replaceAll(' ', ''),
+    },
+    dhcp6: {
+      ranges: listItems(get('ipv6.dhcp.ranges')),
+      expiry: get('ipv6.dhcp.expiry') || '1h',
+      stateful: isTrue(get('ipv6.dhcp.stateful')),
+    },
+    dns: {
+      mode: mode === 'dynamic' || mode === 'none' ? mode : 'managed',
+      domain: get('dns.domain') || 'incus',
+      search: get('dns.search').trim(),
+      nameservers: listItems(get('dns.nameservers')).flatMap((text) => parseIp(text) ?? []),
+    },
+    advertises: isTrueOrEmpty(get('ipv6.ra')),
+    snoopsMulticast: isTrueOrEmpty(get('bridge.multicast_snooping')),
+    rawDnsmasq: get('raw.dnsmasq'),
+  };
+}
+
+/** Whether the network needs a DNS and DHCP server at all. */
+export function usesDnsmasq(settings: BridgeSettings): boolean {
+  const { ipv4, ipv6, dns } = settings;
+  if (ipv4 === undefined && ipv6 === undefined) return false;
+  // Router advertisements come from dnsmasq too, so IPv6 always needs it.
+  return dns.mode !== 'none' || ipv6 !== undefined || ipv4?.dhcp === true;
+}
+
+export const gatewayText = (family: FamilySettings): string => formatIp(family.gateway.address);

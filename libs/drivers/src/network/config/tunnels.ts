@@ -1,0 +1,50 @@
+import { Fault } from '@incus/base/fault.js';
+import { ipShow } from '../../host/ip.js';
+
+/** One end of `tunnel.NAME.*`, complete enough to be created. */
+export interface Tunnel {
+  /** Interface name, `<network>-<NAME>`. */
+  readonly name: string;
+  /** `ip link add` words after the name. */
+  readonly type: readonly string[];
+  /** A multicast VXLAN without `interface` leaves by the default route's interface. */
+  readonly needsDefaultDevice: boolean;
+}
+
+/** NAMEs of `tunnel.NAME.*`, sorted. */
+export const tunnelNames = (config: Readonly<Record<string, string>>): string[] =>
+  [
+    ...new Set(
+      Object.entries(config).flatMap(([key, value]) => (key.startsWith('tunnel.') && value !== '' ? [key.split('.')[1] ?? ''] : [])),
+    ),
+  ].sort();
+
+/** @param get Values of keys; empty where there is none. */
+export function tunnelOf(get: (key: string) => string, network: string, name: string): Tunnel | undefined {
+  const key = (suffix: string): string => get(`tunnel.${name}.${suffix}`);
+  const [local, remote] = [key('local'), key('remote')];
+  const ends = [...(local === '' ? [] : ['local', local]), ...(remote === '' ? [] : ['remote', remote])];
+  const link = `${network}-${name}`;
+  // Half-configured tunnels are normal while keys are set one by one: they wait for the rest.
+  if (key('protocol') === 'gre') {
+    return local === '' || remote === '' ? undefined : { name: link, type: ['gretap', ...ends], needsDefaultDevice: false };
+  }
+  if (key('protocol') !== 'vxlan' || (remote !== '' && local === '')) return undefined;
+  const numbers = ['id', key('id') || '1', ...ends];
+  const multicast = remote === '' ? ['group', key('group') || '239.0.0.1'] : [];
+  const device = remote === '' && key('interface') !== '' ? ['dev', key('interface')] : [];
+  return {
+    name: link,
+    type: ['vxlan', ...numbers, ...multicast, 'ttl', key('ttl') || '1', 'dstport', key('port') || '0', ...device],
+    needsDefaultDevice: remote === '' && key('interface') === '',
+  };
+}
+
+/** Where tunnels begin that name no interface. @returns Undefined when all do. @throws Fault without a default route */
+export async function defaultDevice(tunnels: readonly Tunnel[]): Promise<string | undefined> {
+  if (!tunnels.some((tunnel) => tunnel.needsDefaultDevice)) return undefined;
+  const [routes = []] = await ipShow(['route show default']);
+  const device = (routes as readonly { dev?: string }[])[0]?.dev;
+  if (device === undefined) throw new Fault('internal', 'No default gateway for IPv4');
+  return device;
+}

@@ -1,0 +1,47 @@
+import { applyNft } from '../../host/nft.js';
+import { run } from '../../host/process.js';
+import { addressSetName } from './address-set-names.js';
+import { NFT_TABLE } from './nft-network.js';
+
+/** Addresses that rules name as `$name`. */
+export interface AddressSet {
+  readonly name: string;
+  readonly addresses: readonly string[];
+}
+
+/** Tables in which rules may name sets: that of networks, and that of single interfaces. */
+export type SetTable = 'inet' | 'bridge';
+
+/** Replaces what is in the sets, in one transaction and without touching rules that name them. Makes those that are missing. */
+export function addressSetsRuleset(table: SetTable, sets: readonly AddressSet[]): string {
+  const at = `${table} ${NFT_TABLE}`;
+  const lines = sets.flatMap(({ name, addresses }) =>
+    ([4, 6] as const).flatMap((family) => {
+      const set = `${at} ${addressSetName(name, family)}`;
+      // Stored addresses are canonical, so only those of IPv6 have a colon.
+      const own = addresses.filter((address) => address.includes(':') === (family === 6));
+      return [
+        `add set ${set} { type ipv${family}_addr; flags interval; }`,
+        `flush set ${set}`,
+        ...(own.length === 0 ? [] : [`add element ${set} { ${own.join(', ')} }`]),
+      ];
+    }),
+  );
+  return `${[`add table ${at}`, ...lines].join('\n')}\n`;
+}
+
+export const applyAddressSets = (table: SetTable, sets: readonly AddressSet[]): Promise<void> => applyNft(addressSetsRuleset(table, sets));
+
+/** Whether the firewall has a set. A reload of the host's firewall removes all of them. */
+export async function hasAddressSet(table: SetTable, name: string): Promise<boolean> {
+  const { exitCode } = await run(['nft', '--terse', 'list', 'set', table, NFT_TABLE, addressSetName(name, 4)]);
+  return exitCode === 0;
+}
+
+/** No rule may name them any more. */
+export const removeAddressSets = (table: SetTable, names: readonly string[]): Promise<void> =>
+  applyNft(
+    names
+      .flatMap((name) => ([4, 6] as const).map((family) => `delete set ${table} ${NFT_TABLE} ${addressSetName(name, family)}\n`))
+      .join(''),
+  );

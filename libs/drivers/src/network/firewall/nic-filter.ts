@@ -1,0 +1,205 @@
+import { createHash } from 'node:crypto';
+import { faultFrom, invalid } from '@incus/base/fault.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
+import { applyNft } from '../../host/nft.js';
+import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
+import { formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
+import { chain, dropChains, NFT_TABLE } from './nft-network.js';
+
+/** What a bridged NIC may send, and what may reach it. */
+export interface NicRules {
+  readonly macFiltering: boolean;
+  /** Networks it may use as source, in CIDR form; none blocks the protocol; undefined lets it be. */
+  readonly ipv4: readonly string[] | undefined;
+  readonly ipv6: readonly string[] | undefined;
+  /** Of its access lists; undefined: it has none. */
+  readonly acl: AclPolicy | undefined;
+}
+
+/** No rules at all. */
+export const NO_NIC_RULES: NicRules = { macFiltering: false, ipv4: undefined, ipv6: undefined, acl: undefined };
+
+export interface NicFilter extends NicRules {
+  readonly instanceKey: string;
+  readonly device: string;
+  /** The NIC's interface on the host. */
+  readonly hostName: string;
+  readonly hwaddr: string;
+}
+
+export const wantsFilter = (device: Readonly<Record<string, string>>): boolean =>
+  ['mac', 'ipv4', 'ipv6'].some((what) => isTrue(device[`security.${what}_filtering`])) || listItems(device['security.acls']).length > 0;
+
+/**
+ * The source networks a NIC's configuration allows, in CIDR form.
+ * @param device With `ipvN.address` as it was reserved, or `none` when the network has no DHCP.
+ */
+export function allowedNets(device: Readonly<Record<string, string>>, family: 4 | 6): string[] | undefined {
+  if (!isTrue(device[`security.ipv${family}_filtering`])) return undefined;
+  const address = device[`ipv${family}.address`] ?? '';
+  if (address === 'none') return [];
+  const routes = [...listItems(device[`ipv${family}.routes`]), ...listItems(device[`ipv${family}.routes.external`])];
+  return [...(address === '' ? [] : [`${address}/${family === 4 ? 32 : 128}`]), ...routes];
+}
+
+function netOf(text: string, family: 4 | 6): IpInterface {
+  const net = parseCidr(text);
+  if (net?.address.family !== family) throw invalid(`invalid CIDR address: ${text}`);
+  return net;
+}
+
+const SERVICES = {
+  /** Addresses, names and the ways to them, which the bridge has for everybody. */
+  toHost: ['udp dport { 53, 67, 547 }', 'tcp dport 53', 'icmpv6 type { 133, 143 }'],
+  fromHost: ['udp sport { 67, 547 }', 'icmpv6 type 134'],
+} as const;
+const NEIGHBOURS = ['ether type arp', 'icmpv6 type { 135, 136 }'] as const;
+
+interface Side {
+  /** Words that a packet of this direction of the NIC is found by. */
+  readonly packets: string;
+  readonly direction: AclDirection;
+}
+
+/**
+ * Access lists on one NIC, in one chain. Whatever they say, neighbours are found; what is not forbidden by a rule of its own,
+ * the bridge's own services are reached.
+ */
+function accessRules(filter: NicFilter, sides: readonly Side[], services: readonly string[], canReject: boolean): string[] {
+  const { acl, hostName } = filter;
+  if (acl === undefined) return [];
+  const directions = new Set(sides.map((side) => side.direction));
+  const lines = (rules: readonly AclRule[]): string[] =>
+    rules.filter((rule) => directions.has(rule.direction)).flatMap((rule) => aclLines(rule, hostName, { canReject }));
+  return [
+    ...sides.map(({ packets }) => `${packets} ct state established,related accept`),
+    ...lines(acl.rules),
+    ...sides.flatMap(({ packets }) => [...NEIGHBOURS, ...services].map((what) => `${packets} ${what} accept`)),
+    ...lines(acl.defaults),
+  ];
+}
+
+/** Names of chains hold less than names of devices, and end sooner: then a hash tells them apart. */
+export function filterLabel({ instanceKey, device }: Pick<NicFilter, 'instanceKey' | 'device'>): string {
+  const text = `${instanceKey}.${device}`;
+  if (/^[-_a-zA-Z0-9./]{1,100}$/.test(text)) return text;
+  const hash = createHash('sha256').update(text).digest('hex').slice(0, 16);
+  return `${text.replace(/[^-_a-zA-Z0-9./]/g, '_').slice(0, 80)}.${hash}`;
+}
+
+/** The first bits of a network as a number, for comparing with bytes of a packet. */
+function prefixHex(net: IpInterface): string {
+  if (net.prefix % 8 !== 0) {
+    throw invalid('Cannot create a hex prefix for an IPv6 subnet whose CIDR range is not divisible by 8');
+  }
+  const hex = networkOf(net).address.value.toString(16).padStart(32, '0');
+  return `0x${hex.slice(0, net.prefix / 4)}`;
+}
+
+/** Sources the packet may have, as an anonymous set. */
+const setOf = (nets: readonly IpInterface[]): string =>
+  `{ ${nets.map((net) => (net.prefix === (net.address.family === 4 ? 32 : 128) ? formatIp(net.address) : formatCidr(networkOf(net)))).join(', ')} }`;
+
+/**
+ * `@nh,528,48` is the link-layer address in a neighbour advertisement, `@nh,384,…` the address it claims. Extension headers would move
+ * both, so an advertisement whose next header (`@nh,48,8`) is not ICMPv6 is dropped.
+ */
+function macRules(from: string, hwaddr: string): string[] {
+  return [
+    `${from} ether saddr != ${hwaddr} drop`,
+    `${from} ether type arp arp saddr ether != ${hwaddr} drop`,
+    `${from} ether type ip6 icmpv6 type 136 @nh,48,8 != 58 drop`,
+    `${from} ether type ip6 icmpv6 type 136 @nh,528,48 != 0x${hwaddr.replaceAll(':', '')} drop`,
+  ];
+}
+
+function ipv4Rules(from: string, texts: readonly string[], toHost: boolean): string[] {
+  const nets = texts.map((text) => netOf(text, 4));
+  if (nets.length === 0) return [`${from} ether type arp drop`, `${from} ether type ip drop`];
+  const request = `${from} ether type ip ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp dport 67 accept`;
+  return [
+    ...(toHost ? [request] : []),
+    `${from} ether type arp arp saddr ip != ${setOf(nets)} drop`,
+    `${from} ether type ip ip saddr != ${setOf(nets)} drop`,
+  ];
+}
+
+function ipv6Rules(from: string, texts: readonly string[], toHost: boolean): string[] {
+  const nets = texts.map((text) => netOf(text, 6));
+  if (nets.length === 0) return [`${from} ether type ip6 drop`];
+  const requests = [
+    `${from} ether type ip6 ip6 saddr fe80::/10 ip6 daddr ff02::1:2 udp dport 547 accept`,
+    `${from} ether type ip6 ip6 saddr fe80::/10 ip6 daddr ff02::2 icmpv6 type 133 accept`,
+  ];
+  const claims = nets.map((net) => `@nh,384,${net.prefix} != ${prefixHex(net)}`).join(' ');
+  return [
+    ...(toHost ? requests : []),
+    `${from} ether type ip6 icmpv6 type 134 drop`,
+    `${from} ether type ip6 icmpv6 type 136 ${claims} drop`,
+    `${from} ether type ip6 ip6 saddr != ${setOf(nets)} drop`,
+  ];
+}
+
+function rules(filter: NicFilter, hwaddr: string, toHost: boolean): string[] {
+  const from = `iifname "${filter.hostName}"`;
+  const { ipv4, ipv6 } = filter;
+  const byAddress = (ipv4 ?? []).length + (ipv6 ?? []).length > 0;
+  // Filtering addresses without filtering the MAC would let a guest answer for its neighbours.
+  const byMac = filter.macFiltering || ipv4 !== undefined || ipv6 !== undefined;
+  return [
+    ...(byMac ? macRules(from, hwaddr) : []),
+    ...(ipv4 === undefined ? [] : ipv4Rules(from, ipv4, toHost)),
+    ...(ipv6 === undefined ? [] : ipv6Rules(from, ipv6, toHost)),
+    ...(byAddress ? [`${from} ether type != {arp, ip, ip6} drop`] : []),
+  ];
+}
+
+/** The NIC's chains in table `bridge incus`, replaced in one transaction. Named as the stock daemon names them. */
+export function nicFilterRuleset(filter: NicFilter): string {
+  const name = filterLabel(filter);
+  const hwaddr = filter.hwaddr.toLowerCase();
+  if (!MAC.test(hwaddr)) throw invalid(`Invalid MAC address ${JSON.stringify(filter.hwaddr)}`);
+  if (!/^[-_a-zA-Z0-9.]{1,15}$/.test(filter.hostName)) throw invalid(`Invalid interface name ${JSON.stringify(filter.hostName)}`);
+  const from = { packets: `iifname "${filter.hostName}"`, direction: 'egress' } as const;
+  const to = { packets: `oifname "${filter.hostName}"`, direction: 'ingress' } as const;
+  // The kernel rejects frames only where they come in.
+  const access = {
+    in: accessRules(filter, [from], SERVICES.toHost, true),
+    fwd: accessRules(filter, [from, to], [], false),
+    out: accessRules(filter, [to], SERVICES.fromHost, false),
+  };
+  const lines = [
+    ...clearLines(name),
+    `table bridge ${NFT_TABLE} {`,
+    ...chain(`in.${name}`, 'filter hook input priority -200', [...rules(filter, hwaddr, true), ...access.in]),
+    ...chain(`fwd.${name}`, 'filter hook forward priority -200', [...rules(filter, hwaddr, false), ...access.fwd]),
+    ...(filter.acl === undefined ? [] : chain(`out.${name}`, 'filter hook output priority filter', access.out)),
+    '}',
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+const clearLines = (name: string): string[] =>
+  dropChains(
+    'bridge',
+    ['in', 'fwd', 'out'].map((prefix) => `${prefix}.${name}`),
+  );
+
+export const nicFilterClearRuleset = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string =>
+  `${clearLines(filterLabel(nic)).join('\n')}\n`;
+
+/** @throws Fault, where it is about access lists telling what kernels lack that cannot have them. */
+export async function applyNicFilter(filter: NicFilter): Promise<void> {
+  try {
+    await applyNft(nicFilterRuleset(filter));
+  } catch (error) {
+    if (filter.acl === undefined) throw error;
+    const needs = 'security.acls on an interface needs a kernel with connection tracking and reject for bridges';
+    throw faultFrom(`Failed setting access rules (${needs})`, error);
+  }
+}
+
+/** Safe when there is no filter. */
+export async function clearNicFilters(nics: readonly Pick<NicFilter, 'instanceKey' | 'device'>[]): Promise<void> {
+  if (nics.length > 0) await applyNft(nics.map(nicFilterClearRuleset).join(''));
+}
