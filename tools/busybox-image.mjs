@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packReproducibly } from './reproducible-tar.mjs';
+import { packReproducibly } from './images/reproducible-tar.mjs';
 
 const [target, mode] = process.argv.slice(2);
 if (target === undefined) throw new Error('usage: busybox-image.mjs FOLDER [--fake]');
@@ -51,7 +51,7 @@ writeFileSync(
   join(rootfs, 'etc/rc'),
   '#!/bin/sh\nip link set lo up\nip link set eth0 up 2>/dev/null && udhcpc -b -q -A 2 -i eth0 -s /usr/share/udhcpc/default.script -x hostname:$(hostname) >/dev/null 2>&1 &\n',
 );
-copyFileSync(join(import.meta.dirname, 'udhcpc.sh'), join(rootfs, 'usr/share/udhcpc/default.script'));
+copyFileSync(join(import.meta.dirname, 'images/udhcpc.sh'), join(rootfs, 'usr/share/udhcpc/default.script'));
 for (const script of ['etc/rc', 'usr/share/udhcpc/default.script']) chmodSync(join(rootfs, script), 0o755);
 writeFileSync(join(rootfs, 'etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n');
 writeFileSync(join(rootfs, 'etc/group'), 'root:x:0:\ntty:x:5:\nnogroup:x:65534:\n');

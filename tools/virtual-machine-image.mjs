@@ -25,7 +25,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { stockAgent, unpack as unpackForeign } from './debian.mjs';
-import { packReproducibly } from './reproducible-tar.mjs';
+import { packReproducibly } from './images/reproducible-tar.mjs';
 
 /** Higher whenever the result changes. */
 const RECIPE = 3;
@@ -140,7 +140,7 @@ function unpackArm(work) {
   return root;
 }
 
-/** BusyBox, the modules above with what they need, and init.sh as the first process. */
+/** BusyBox, the modules above with what they need, and virtual-machine-init.sh as the first process. */
 function makeInitrd(work, packages) {
   const root = join(work, 'root');
   for (const folder of ['bin', 'dev', 'etc', 'mnt', 'proc', 'sys', 'tmp', 'usr/share/udhcpc'])
@@ -163,8 +163,10 @@ function makeInitrd(work, packages) {
   run('depmod', '-b', root, version);
   writeFileSync(join(root, 'etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
   writeFileSync(join(root, 'etc/group'), 'root:x:0:\n');
-  writeFileSync(join(root, 'usr/share/udhcpc/default.script'), readFileSync(join(import.meta.dirname, 'udhcpc.sh')), { mode: 0o755 });
-  writeFileSync(join(root, 'init'), readFileSync(join(import.meta.dirname, 'virtual-machine/init.sh')), { mode: 0o755 });
+  writeFileSync(join(root, 'usr/share/udhcpc/default.script'), readFileSync(join(import.meta.dirname, 'images/udhcpc.sh')), {
+    mode: 0o755,
+  });
+  writeFileSync(join(root, 'init'), readFileSync(join(import.meta.dirname, 'images/virtual-machine-init.sh')), { mode: 0o755 });
   const initrd = join(work, 'initrd.gz');
   run('sh', '-euc', 'cd "$1"; find . | LC_ALL=C sort | cpio -o -H newc --quiet -R 0:0 | gzip -1n >"$2"', 'sh', root, initrd);
   rmSync(root, { recursive: true });

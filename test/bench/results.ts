@@ -6,6 +6,6 @@ import { ROOT } from '../harness/root.js';
 /** Puts the last result of a benchmark in the place of the one before, and into docs/performance.md. */
 export function writeResult(name: 'storage' | 'store' | 'cluster' | 'machines' | 'access' | 'lists', text: string): void {
   writeFileSync(join(ROOT, `test/bench/results/${name}.md`), `${text.trim()}\n`);
-  const { status } = spawnSync(process.execPath, [join(ROOT, 'tools/gen-performance.mjs')], { stdio: 'inherit' });
+  const { status } = spawnSync(process.execPath, [join(ROOT, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
   if (status !== 0) throw new Error('Failed to write docs/performance.md. Run "npm run gen"');
 }

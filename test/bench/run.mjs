@@ -458,7 +458,7 @@ faster for times and sizes, above 1 is faster for throughput.
 ${rows.join('\n')}
 `;
   writeFileSync(join(root, 'test/bench/results/daemon.md'), text);
-  spawnSync(process.execPath, [join(root, 'tools/gen-performance.mjs')], { stdio: 'inherit' });
+  spawnSync(process.execPath, [join(root, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
 }
 
 function format(value) {

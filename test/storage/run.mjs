@@ -134,7 +134,7 @@ ${rows.join('\n')}
   console.log(text);
   if (isDone && positionals.length === 0) {
     writeFileSync(join(root, 'test/bench/results/pools.md'), text);
-    execFileSync(process.execPath, [join(root, 'tools/gen-performance.mjs')]);
+    execFileSync(process.execPath, [join(root, 'tools/generate/performance.mjs')]);
   }
   return isDone;
 }

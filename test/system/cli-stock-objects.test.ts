@@ -75,7 +75,7 @@ function play(client: Flavour, scenario: string): Played[] {
 
 (possible ? describe : describe.skip)('our commands about objects and the stock ones', () => {
   beforeAll(async () => {
-    execFileSync(process.execPath, ['tools/bundle-cli.mjs'], { cwd: ROOT });
+    execFileSync(process.execPath, ['tools/build/bundle-cli.mjs'], { cwd: ROOT });
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-objects-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli-objects' });
     const image = await makeFiles();

@@ -72,7 +72,7 @@ async function freePort(): Promise<number> {
 
 (possible ? describe : describe.skip)('our command line and the stock one', () => {
   beforeAll(async () => {
-    execFileSync(process.execPath, ['tools/bundle-cli.mjs'], { cwd: ROOT });
+    execFileSync(process.execPath, ['tools/build/bundle-cli.mjs'], { cwd: ROOT });
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli' });
     daemon.ok(['list'], { client: 'ours' }); // the hint of the first run

@@ -16,7 +16,7 @@ function quickstart(...flags: readonly string[]): { readonly text: string; reado
 
 function quickstartAs(user: { readonly uid?: number; readonly gid?: number }, ...flags: readonly string[]): ReturnType<typeof quickstart> {
   const started = performance.now();
-  const { status, stdout, stderr } = spawnSync(process.execPath, ['tools/quickstart.mjs', '--as-built', ...flags], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['tools/quickstart/main.mjs', '--as-built', ...flags], {
     cwd: ROOT,
     env: { ...process.env, INCUS_QUICKSTART_DIR: dir, INCUS_QUICKSTART_PREFIX: PREFIX },
     encoding: 'utf8',

@@ -20,7 +20,7 @@ export function install({ isReal }) {
 export function build() {
   const bundle = join(ROOT, 'apps/incusd/dist/incusd.cjs');
   const newest = run('git', ['log', '-1', '--format=%ct'], { mayFail: true }).stdout;
-  const dirty = run('git', ['status', '--porcelain', '--', 'apps', 'libs', 'tools/bundle-*'], { mayFail: true }).stdout !== '';
+  const dirty = run('git', ['status', '--porcelain', '--', 'apps', 'libs', 'tools/build'], { mayFail: true }).stdout !== '';
   if (existsSync(bundle) && !dirty && statSync(bundle).mtimeMs / 1000 > Number(newest)) return;
   say('Building');
   run('npm', ['run', '--silent', 'build'], { stdio: 'inherit' });

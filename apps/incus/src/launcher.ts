@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Script } from 'node:vm';
 
 /**
- * Starts the bundled command line from V8's code cache, made when it was built (`tools/bundle-cli.mjs`): compiling anew took
+ * Starts the bundled command line from V8's code cache, made when it was built (`tools/build/bundle-cli.mjs`): compiling anew took
  * half of the time of a short command. A cache that does not fit (another Node, other flags) is not used, and one that is
  * missing is not missed: both cost that time and nothing else.
  */

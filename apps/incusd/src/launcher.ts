@@ -6,7 +6,7 @@ import { Script } from 'node:vm';
 import { preloadWorker } from '@incus/cluster/runtime/preloaded-worker.js';
 
 /**
- * Starts the bundled daemon. Bundled by itself, beside the two files it loads (`tools/bundle-daemon.mjs`):
+ * Starts the bundled daemon. Bundled by itself, beside the two files it loads (`tools/build/bundle-daemon.mjs`):
  *
  * 1. Where there is a cluster, its thread of consensus begins to load at once, beside the daemon.
  * 2. The daemon comes from V8's code cache, made when it was built: compiling six megabytes anew took 0.2 s of every start. A

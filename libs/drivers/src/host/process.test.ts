@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../../../..');
 /** The broker needs the native helper; without a compiler only the plain way is tested. */
 const built = ((): boolean => {
   try {
-    execFileSync(process.execPath, [join(ROOT, 'tools/build-native.mjs')], { stdio: 'pipe' });
+    execFileSync(process.execPath, [join(ROOT, 'tools/build/native.mjs')], { stdio: 'pipe' });
     return true;
   } catch {
     return false;

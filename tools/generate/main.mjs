@@ -3,14 +3,14 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const check = process.argv.includes('--check');
 const GENERATORS = [
-  { script: 'tools/gen-contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
-  { script: 'tools/gen-compatibility.mjs', outputs: ['docs/compatibility.md'] },
-  { script: 'tools/gen-configuration.mjs', outputs: ['docs/configuration.md'] },
-  { script: 'tools/gen-conformance.mjs', outputs: ['docs/conformance.md'] },
-  { script: 'tools/gen-performance.mjs', outputs: ['docs/performance.md'] },
+  { script: 'tools/generate/contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
+  { script: 'tools/generate/compatibility.mjs', outputs: ['docs/compatibility.md'] },
+  { script: 'tools/generate/configuration.mjs', outputs: ['docs/configuration.md'] },
+  { script: 'tools/generate/conformance.mjs', outputs: ['docs/conformance.md'] },
+  { script: 'tools/generate/performance.mjs', outputs: ['docs/performance.md'] },
 ];
 
 let stale = 0;

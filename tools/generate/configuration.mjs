@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const { configurationMetadata } = await import(join(root, 'apps/incusd/dist/metadata/config-metadata.js'));
 const { configs } = configurationMetadata();
 
@@ -80,7 +80,7 @@ function section([title, entity, note]) {
 
 const shown = new Set([...SECTIONS.map(([, entity]) => entity), 'storage_volume_btrfs']);
 const forgotten = Object.keys(configs).filter((entity) => !shown.has(entity));
-if (forgotten.length > 0) throw new Error(`tools/gen-configuration.mjs has no section for ${forgotten.join(', ')}`);
+if (forgotten.length > 0) throw new Error(`tools/generate/configuration.mjs has no section for ${forgotten.join(', ')}`);
 
 const text = `# Configuration keys
 

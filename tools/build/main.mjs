@@ -3,10 +3,10 @@
  * `--no-bundle` leaves the bundles out: for tests that load the compiled files.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { updateModules } from './modules.mjs';
 
-const root = new URL('..', import.meta.url).pathname;
+const root = join(import.meta.dirname, '../..');
 const node = process.execPath;
 
 function step(name, argv) {
@@ -21,9 +21,9 @@ function step(name, argv) {
 
 if (!updateModules(root)) process.exit(1);
 step('types and code', [node, 'node_modules/typescript/bin/tsc', '-b', 'apps/incusd', 'apps/incus']);
-if (existsSync(`${root}tools/build-native.mjs`)) step('native helper', [node, 'tools/build-native.mjs']);
+step('native helper', [node, 'tools/build/native.mjs']);
 if (!process.argv.includes('--no-bundle')) {
-  step('command line', [node, 'tools/bundle-cli.mjs']);
-  step('commands without Node', [node, 'tools/bundle-quick.mjs']);
-  step('daemon', [node, 'tools/bundle-daemon.mjs']);
+  step('command line', [node, 'tools/build/bundle-cli.mjs']);
+  step('commands without Node', [node, 'tools/build/bundle-quick.mjs']);
+  step('daemon', [node, 'tools/build/bundle-daemon.mjs']);
 }

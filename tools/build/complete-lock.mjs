@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const path = join(import.meta.dirname, '../package-lock.json');
+const path = join(import.meta.dirname, '../../package-lock.json');
 const lock = JSON.parse(readFileSync(path, 'utf8'));
 const missing = new Map();
 for (const [place, entry] of Object.entries(lock.packages)) {
@@ -20,7 +20,7 @@ for (const [place, entry] of Object.entries(lock.packages)) {
 if (process.argv.includes('--check')) {
   if (missing.size === 0) process.exit(0);
   console.error(
-    `package-lock.json lacks ${missing.size} optional packages, such as ${[...missing.keys()][0]}: run 'node tools/complete-lock.mjs'`,
+    `package-lock.json lacks ${missing.size} optional packages, such as ${[...missing.keys()][0]}: run 'node tools/build/complete-lock.mjs'`,
   );
   process.exit(1);
 }

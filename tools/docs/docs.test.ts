@@ -1,18 +1,18 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
-import { parseFlags } from '../apps/incus/src/cli/flags.js';
-import { GLOBAL_FLAGS } from '../apps/incus/src/cli/global-flags.js';
-import { findCommand, resolve, stripFlags } from '../apps/incus/src/cli/resolve.js';
-import { shellWords } from '../apps/incus/src/cli/shell-words.js';
-import { COMMANDS } from '../apps/incus/src/commands/tree.js';
-import { commandsOf, pagesWithCommands } from '../test/manual/commands.js';
-import { commandsToRun, PLANS } from '../test/manual/plans/all.js';
-import { EXEMPTIONS } from '../test/manual/plans/exemptions.js';
+import { parseFlags } from '../../apps/incus/src/cli/flags.js';
+import { GLOBAL_FLAGS } from '../../apps/incus/src/cli/global-flags.js';
+import { findCommand, resolve, stripFlags } from '../../apps/incus/src/cli/resolve.js';
+import { shellWords } from '../../apps/incus/src/cli/shell-words.js';
+import { COMMANDS } from '../../apps/incus/src/commands/tree.js';
+import { commandsOf, pagesWithCommands } from '../../test/manual/commands.js';
+import { commandsToRun, PLANS } from '../../test/manual/plans/all.js';
+import { EXEMPTIONS } from '../../test/manual/plans/exemptions.js';
 
 /** What the manual names has to exist: pages, headings, files, commands and their flags. */
 
-const ROOT = join(import.meta.dirname, '..');
+const ROOT = join(import.meta.dirname, '../..');
 const FILES = ['apps', 'deploy', 'docs', 'libs', 'test', 'tools'].flatMap((folder) => filesBelow(join(ROOT, folder)));
 const PAGES = [join(ROOT, 'README.md'), ...FILES.filter((path) => path.endsWith('.md'))];
 const MANUAL = PAGES.filter((path) => !/^(libs|test)\//.test(relative(ROOT, path)));

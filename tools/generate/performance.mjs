@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const results = join(root, 'test/bench/results');
 const SECTIONS = ['daemon', 'access', 'storage', 'pools', 'machines', 'cluster', 'store', 'ovn', 'lists'];
 

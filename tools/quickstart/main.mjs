@@ -9,12 +9,12 @@
  *
  * Plain Node, because it runs before anything is installed.
  */
-import { build, install } from './quickstart/install.mjs';
-import { cluster } from './quickstart/cluster.mjs';
-import { say } from './quickstart/command.mjs';
-import { choosePlace, claim, placesMade } from './quickstart/place.mjs';
-import { single } from './quickstart/single.mjs';
-import { stop } from './quickstart/stop.mjs';
+import { build, install } from './install.mjs';
+import { cluster } from './cluster.mjs';
+import { say } from './command.mjs';
+import { choosePlace, claim, placesMade } from './place.mjs';
+import { single } from './single.mjs';
+import { stop } from './stop.mjs';
 
 const asked = new Set(process.argv.slice(2));
 const known = new Set(['--single', '--fake', '--kill', '--as-built', '--stop']);

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 
 const VITEPRESS = '1.6.4';
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const work = join(root, '.build/docs-site');
 const { values } = parseArgs({
   options: { out: { type: 'string', default: join(root, 'dist/manual') }, base: { type: 'string', default: '/documentation/' } },

@@ -1,12 +1,12 @@
 /**
  * Builds `.build/native/incus-sidecar` from `libs/drivers/native/*.c`. Does nothing when it is newer than its sources.
- * `node tools/build-native.mjs [--force]`; the compiler is `$CC` or `cc`.
+ * `node tools/build/native.mjs [--force]`; the compiler is `$CC` or `cc`.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const sourceDir = join(root, 'libs/drivers/native');
 const target = join(root, '.build/native/incus-sidecar');
 

@@ -12,7 +12,7 @@ import { text } from 'node:stream/consumers';
 import { build } from 'esbuild';
 import { asAscii } from './ascii.mjs';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const dist = join(root, 'apps/incus/dist');
 /** Renamed into place at the end: others may be running what is there. */
 const fresh = mkdtempSync(join(dist, 'new-'));

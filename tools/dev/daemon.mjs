@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, watch } from 'node:fs';
 import { join } from 'node:path';
 
-const root = join(import.meta.dirname, '..');
+const root = join(import.meta.dirname, '../..');
 const dir = process.env.INCUS_DIR ?? join(root, '.build/dev');
 const real = process.argv.includes('--real');
 let daemon;
