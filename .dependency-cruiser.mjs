@@ -25,6 +25,8 @@ const orders = {
   'apps/incusd/src/instances': `core id-maps devices admission spec placement guest listing intents lifecycle update create rebuild
     backups snapshots migration startup recover logs access console exec files metadata nbd nvram debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy',
+  'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
+    leases dns zones bgp listing lifecycle`,
   'libs/api/src': 'values filter host access images instances devices networks projects storage cluster server',
   'libs/client/src': 'resources web simplestreams',
   'libs/cluster/src': 'ports raft runtime memory',

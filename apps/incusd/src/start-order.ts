@@ -35,13 +35,13 @@ import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-ki
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
 import { Log } from './log.js';
 import { DaemonMetrics } from './metrics/daemon-metrics.js';
-import { UplinkWatch } from './networks/uplink-watch.js';
+import { UplinkWatch } from './networks/watches/uplink-watch.js';
 import { ERRORS } from './networks/bgp/bgp-message.js';
 import { BgpSpeaker } from './networks/bgp/bgp-speaker.js';
 import { DnsServer } from './networks/dns/dns-server.js';
-import { ForwardingWatch } from './networks/forwarding-watch.js';
+import { ForwardingWatch } from './networks/watches/forwarding-watch.js';
 import { OverlayReconciler } from './networks/ovn/overlay.reconciler.js';
-import { NetworksReconciler } from './networks/networks.reconciler.js';
+import { NetworksReconciler } from './networks/reconcile/networks.reconciler.js';
 import { operationWebsocketRoute } from './operations/operations.upgrade.js';
 import { OperationsService } from './operations/operations.service.js';
 import { DiskWatch } from './server/disk-watch.js';

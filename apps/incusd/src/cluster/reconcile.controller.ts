@@ -8,7 +8,7 @@ import { sync } from '../http/reply.js';
 import type { ApplyFailure } from '../member/apply-failures.js';
 import type { RequestOf } from '../member/internal-calls.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
-import { NetworksReconciler } from '../networks/networks.reconciler.js';
+import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../storage/pools.reconciler.js';
 import { ClusterCertificateService } from './members/cluster-certificate.service.js';
 import { changeLog } from './log/log-changes.js';

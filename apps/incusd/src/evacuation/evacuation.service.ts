@@ -24,7 +24,7 @@ import { MembersService } from '../cluster/members/members.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
-import { NetworksReconciler } from '../networks/networks.reconciler.js';
+import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';

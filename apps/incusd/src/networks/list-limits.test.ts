@@ -4,7 +4,7 @@ import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
 import { balancerSize } from '@incus/drivers/network/ovn/balancer-rules.js';
 import { forwardPort, ipv4, ipv6, rule, times } from '../../../../test/bench/list-requests.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
-import { ovnAcls } from './acls/named-acls.js';
+import { ovnAcls } from './rules/named-acls.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {

@@ -7,8 +7,9 @@ import { listReply } from '../http/list.js';
 import { mergePatch } from '../http/patch.js';
 import { checkIfMatch, created, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
-import { networkEtag } from './network-render.js';
-import { NetworksService } from './networks.service.js';
+import { NetworkLeases } from './leases/network-leases.service.js';
+import { networkEtag } from './listing/network-render.js';
+import { NetworksService } from './lifecycle/networks.service.js';
 
 /** The contract leaves the project out of these, even when listing all projects. */
 const urlOf = (name: string): string => `/1.0/networks/${name}`;
@@ -18,7 +19,10 @@ const targetOf = (query: URLSearchParams): string => query.get('target') ?? '';
 
 @Controller('1.0/networks')
 export class NetworksController {
-  constructor(@Inject(NetworksService) private readonly networks: NetworksService) {}
+  constructor(
+    @Inject(NetworksService) private readonly networks: NetworksService,
+    @Inject(NetworkLeases) private readonly networkLeases: NetworkLeases,
+  ) {}
 
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery): Promise<Reply> {
@@ -97,6 +101,6 @@ export class NetworksController {
 
   @Get(':name/leases')
   async leases(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
-    return sync(await this.networks.leases(caller, name));
+    return sync(await this.networkLeases.list(caller, name));
   }
 }

@@ -4,8 +4,8 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Network } from '@incus/api/networks/network.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import type { Caller } from '../access/caller.js';
-import { NetworkAllocationsService } from './network-allocations.service.js';
-import { NetworksService } from './networks.service.js';
+import { NetworkAllocationsService } from './leases/network-allocations.service.js';
+import { NetworksService } from './lifecycle/networks.service.js';
 
 let slice: NetworksSlice;
 beforeEach(async () => {

@@ -19,10 +19,10 @@ import { canonicalConfig } from '@incus/drivers/network/addresses/canonical-valu
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
-import { AddressSetsHere } from './address-sets/address-sets-here.js';
-import { namedAcls } from './acls/named-acls.js';
+import { AddressSetsHere } from './rules/address-sets-here.js';
+import { namedAcls } from './rules/named-acls.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
-import { NetworkSpecs } from './network-specs.js';
+import { NetworkSpecs } from './reconcile/network-specs.js';
 import { OvnSettings } from './ovn/ovn-settings.js';
 import type { NicAttachment, NicAttachments } from './nic-attachments.port.js';
 

@@ -7,7 +7,7 @@ import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from
 import type { Store } from '@incus/db/store/store.js';
 import { link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
-import { peersNamedBy } from '../networks/acls/peer-subjects.js';
+import { peersNamedBy } from '../networks/rules/peer-subjects.js';
 import { StoreOf } from '../store.port.js';
 import { OwnApi } from './own-api.js';
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Warning } from '@incus/api/server/warning.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
-import { NetworkAvailability } from '../networks/network-availability.js';
+import { NetworkAvailability } from '../networks/state/network-availability.js';
 import { missingControllers } from './host-warnings.js';
 import { WarningsService } from './warnings.service.js';
 

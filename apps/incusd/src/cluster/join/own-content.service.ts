@@ -6,7 +6,7 @@ import { joinPools, listStoragePools, setPoolMemberCreated } from '@incus/db/rep
 import type { Store } from '@incus/db/store/store.js';
 import { type MemberContent, putOwnContent } from '@incus/db/transfer/member-content.js';
 import { InstanceRecovery } from '../../instances/startup/instance-recovery.js';
-import { NetworksReconciler } from '../../networks/networks.reconciler.js';
+import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../../storage/pools.reconciler.js';
 import { StoreOf } from '../../store.port.js';
 import type { OwnParts } from './own-parts.js';

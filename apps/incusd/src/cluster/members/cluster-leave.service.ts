@@ -8,7 +8,7 @@ import type { Caller } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
-import { NetworksReconciler } from '../../networks/networks.reconciler.js';
+import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { MemberIdentity, ServerCertificate, type ShownCertificate } from '../../member/certificate.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { PoolsReconciler } from '../../storage/pools.reconciler.js';

@@ -14,8 +14,8 @@ import { canCheckRawConfig, type InstanceType } from '@incus/drivers/instance/dr
 import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { namedAcls } from '../../networks/acls/named-acls.js';
-import { requireKnownPeers } from '../../networks/acls/peer-subjects.js';
+import { namedAcls } from '../../networks/rules/named-acls.js';
+import { requireKnownPeers } from '../../networks/rules/peer-subjects.js';
 import { forwardInTheWay } from '../../networks/forwards/taken-addresses.js';
 import { requireExternalOfNic } from '../../networks/ovn/external-addresses.js';
 import { Settings } from '../../config/settings.js';

@@ -5,7 +5,7 @@ import { isPort, isUint8 } from '@incus/api/values/value-checks.js';
 import { isAddressSet } from '@incus/drivers/network/firewall/address-set-names.js';
 import { subjectFamily } from '@incus/drivers/network/firewall/acl-rules.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
-import { isPeerSubject, unknownPeer } from './peer-subjects.js';
+import { isPeerSubject, unknownPeer } from '../rules/peer-subjects.js';
 
 const ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;
 const STATES = ['enabled', 'disabled', 'logged'];

@@ -26,14 +26,14 @@ import type { ApplyFailure } from '../../member/apply-failures.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { scopeOf } from '../network-access.js';
-import { networkEvent } from '../network-events.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
+import { scopeOf } from '../core/network-access.js';
+import { networkEvent } from '../core/network-events.js';
+import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { checkedAcl } from './acl-checks.js';
 import { InstanceAcls } from './instance-acls.port.js';
 import { aclsNamedBy, AclUsers } from './acl-users.js';
-import { requireForBridge } from './named-acls.js';
-import { isPeerSubject, peerSubjects } from './peer-subjects.js';
+import { requireForBridge } from '../rules/named-acls.js';
+import { isPeerSubject, peerSubjects } from '../rules/peer-subjects.js';
 
 /** Other members have this long to read their logs. */
 const ASK_MS = 20_000;

@@ -22,9 +22,9 @@ import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { type Caller, link } from '../../access/caller.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { StoreOf } from '../../store.port.js';
-import { scopeOf } from '../network-access.js';
-import { networkEvent } from '../network-events.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
+import { scopeOf } from '../core/network-access.js';
+import { networkEvent } from '../core/network-events.js';
+import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { checkAddresses, checkedAddressSet } from './address-set-checks.js';
 
 /** What the ETag of a set covers. */

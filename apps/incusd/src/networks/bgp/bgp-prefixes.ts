@@ -7,8 +7,8 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { devicesOn } from '../network-devices.js';
-import { NetworksHere } from '../networks-here.js';
+import { devicesOn } from '../core/network-devices.js';
+import { NetworksHere } from '../state/networks-here.js';
 import { isEvacuated, peersOf } from './bgp-peers.js';
 
 /** An address or a network that is reached through this member. */

@@ -15,7 +15,7 @@ import { ERRORS, type Route } from './bgp-message.js';
 import { type BgpPeer, bgpPeers } from './bgp-peers.js';
 import { type BgpPrefix, BgpPrefixes } from './bgp-prefixes.js';
 import { BgpSession, type SessionEvents } from './bgp-session.js';
-import { DEVICE_TABLES } from '../device-tables.js';
+import { DEVICE_TABLES } from '../core/device-tables.js';
 
 const BGP_PORT = 179;
 /** A neighbour that is not there is tried again after so long. */

@@ -9,7 +9,7 @@ import { reverseName } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { NetworkNics } from '../nic-attachments.port.js';
-import { NetworkLeases } from '../network-leases.service.js';
+import { NetworkLeases } from '../leases/network-leases.service.js';
 import { keyOfName } from './dns-names.js';
 import { encodeValue, ownerName, type ZoneEntry } from './dns-records.js';
 

@@ -21,9 +21,9 @@ import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { loadNetwork } from '../network-access.js';
-import { networkEvent } from '../network-events.js';
-import { NetworkRollout } from '../network-rollout.js';
+import { loadNetwork } from '../core/network-access.js';
+import { networkEvent } from '../core/network-events.js';
+import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside, requireUnusedForward } from '../ovn/external-addresses.js';
 import { isTaken } from './taken-addresses.js';
 

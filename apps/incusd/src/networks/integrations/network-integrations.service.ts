@@ -18,9 +18,9 @@ import { getProject, type ProjectRecord } from '@incus/db/repositories/projects.
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { visibleConfig } from '../../access/secret-keys.js';
-import { networkEvent } from '../network-events.js';
+import { networkEvent } from '../core/network-events.js';
 import { StoreOf } from '../../store.port.js';
-import { integrationAllowed } from '../network-access.js';
+import { integrationAllowed } from '../core/network-access.js';
 import { checkIntegration, checkIntegrationName, isSecretIntegrationKey } from './integration-checks.js';
 import { transitName, transitOf } from './transit-switches.js';
 

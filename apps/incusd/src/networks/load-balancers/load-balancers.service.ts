@@ -24,10 +24,10 @@ import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incu
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { loadNetwork } from '../network-access.js';
+import { loadNetwork } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
-import { networkEvent } from '../network-events.js';
-import { NetworkRollout } from '../network-rollout.js';
+import { networkEvent } from '../core/network-events.js';
+import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside } from '../ovn/external-addresses.js';
 
 /** What the ETag of a load balancer covers, in the contract's order. */

@@ -20,7 +20,7 @@ import {
 } from '@incus/drivers/network/addresses/ip-address.js';
 import { overlapTest, type Range } from '@incus/base/range-overlap.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { devicesOn } from '../network-devices.js';
+import { devicesOn } from '../core/network-devices.js';
 import { routedCheck } from './uplink-choice.js';
 
 /** Addresses on an uplink that lead to one network. */

@@ -6,8 +6,8 @@ import { eui64Address, formatIp } from '@incus/drivers/network/addresses/ip-addr
 import { routerMac } from '@incus/drivers/network/ovn/router-mac.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { requireKnownPeers } from '../acls/peer-subjects.js';
-import { macPatternOf } from '../mac-patterns.js';
+import { requireKnownPeers } from '../rules/peer-subjects.js';
+import { macPatternOf } from '../core/mac-patterns.js';
 import { requireExternalSubnets } from './external-addresses.js';
 import { requireTargets } from './target-subnets.js';
 import { withUplink } from './uplink-choice.js';

@@ -7,14 +7,14 @@ import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { Log } from '../../log.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { DEVICE_TABLES } from '../device-tables.js';
-import { NetworkAvailability } from '../network-availability.js';
+import { DEVICE_TABLES } from '../core/device-tables.js';
+import { NetworkAvailability } from '../state/network-availability.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
-import { NetworkMaker } from '../network-maker.js';
-import { NetworkTurns } from '../network-turns.js';
-import { NetworksHere } from '../networks-here.js';
-import { NetworksReconciler } from '../networks.reconciler.js';
-import { PartialFailures } from '../partial-failures.js';
+import { NetworkMaker } from '../reconcile/network-maker.js';
+import { NetworkTurns } from '../state/network-turns.js';
+import { NetworksHere } from '../state/networks-here.js';
+import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
+import { PartialFailures } from '../state/partial-failures.js';
 import { OvnSettings } from './ovn-settings.js';
 
 /** Changes of others come in groups, and what other members do is followed by their change of our database. */

@@ -7,7 +7,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { StoredNetwork } from '@incus/drivers/network/ovn/stored-network.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { NetworkSpecs } from '../network-specs.js';
+import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { NetworkNics } from '../nic-attachments.port.js';
 
 /** Gives the OVN driver the database to plan from, and a place for the addresses of NICs. */

@@ -21,12 +21,12 @@ import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { aclsNaming } from '../acls/peer-subjects.js';
+import { aclsNaming } from '../rules/peer-subjects.js';
 import { transitName, transitOf } from '../integrations/transit-switches.js';
-import { integrationAllowed, loadNetwork } from '../network-access.js';
+import { integrationAllowed, loadNetwork } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
-import { networkEvent } from '../network-events.js';
-import { NetworkRollout } from '../network-rollout.js';
+import { networkEvent } from '../core/network-events.js';
+import { NetworkRollout } from '../reconcile/network-rollout.js';
 
 /** What the ETag of a peer covers, in the contract's order. */
 export const networkPeerEtag = ({ name, description, config }: NetworkPeer): unknown => [name, description, sorted(config)];

@@ -32,9 +32,9 @@ import { LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values
 import type { Caller } from '../../access/caller.js';
 import { seesInherited } from '../../access/rights.js';
 import { visibleConfig } from '../../access/secret-keys.js';
-import { networkEvent } from '../network-events.js';
+import { networkEvent } from '../core/network-events.js';
 import { StoreOf } from '../../store.port.js';
-import { scopeOf } from '../network-access.js';
+import { scopeOf } from '../core/network-access.js';
 import { keyOfName } from '../dns/dns-names.js';
 import { ownerName } from '../dns/dns-records.js';
 import { checkNameServers, checkRecordEntries, requireDnsName } from './servable-zones.js';

@@ -7,7 +7,7 @@ import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
 import { Settings } from '../../config/settings.js';
 import { machineNeeds } from '../../instances/core/vm-requirements.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { NetworksHere } from '../../networks/networks-here.js';
+import { NetworksHere } from '../../networks/state/networks-here.js';
 import { StorageFacts } from '../../storage/storage-facts.port.js';
 import { StoreOf } from '../../store.port.js';
 import { containerProbes } from './container-probes.js';

@@ -3,7 +3,7 @@ import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository
 import type { Store, View } from '@incus/db/store/store.js';
 import type { NetworkNics } from '../../../networks/nic-attachments.port.js';
 import { StoreOf } from '../../../store.port.js';
-import { nicsOn } from '../../../networks/network-devices.js';
+import { nicsOn } from '../../../networks/core/network-devices.js';
 import { reservation } from './nic-reservations.js';
 
 /** Which interfaces of which instances are on a network. */

@@ -1,6 +1,6 @@
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
-import type { Caller } from '../access/caller.js';
-import { lifecycleEvent } from '../events/event-hub.js';
+import type { Caller } from '../../access/caller.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
 
 /**
  * A lifecycle event about a network or what belongs to networks: the contract addresses it to a project, and tells what

@@ -9,13 +9,13 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { NetworkSpec, OverlaySpec } from '@incus/drivers/network/driver.js';
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
-import { DEFAULT_PROJECT } from '../access/caller.js';
-import { Log } from '../log.js';
-import { type MemberName, MemberNameOf } from '../member/member-name.js';
-import { StoreOf } from '../store.port.js';
-import { namedAcls, ovnAcls } from './acls/named-acls.js';
-import { transitsOf } from './integrations/transit-switches.js';
-import { NetworkNics } from './nic-attachments.port.js';
+import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { Log } from '../../log.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { StoreOf } from '../../store.port.js';
+import { namedAcls, ovnAcls } from '../rules/named-acls.js';
+import { transitsOf } from '../integrations/transit-switches.js';
+import { NetworkNics } from '../nic-attachments.port.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 

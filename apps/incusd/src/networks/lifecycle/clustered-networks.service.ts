@@ -20,16 +20,16 @@ import { getNode, listNodes } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { AnnouncedEvent, Store, Tx, View } from '@incus/db/store/store.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import type { Caller } from '../access/caller.js';
-import { PeerReconcilers, type Rollout } from '../member/peer-reconcilers.js';
-import { checkMemberConfigs, type MemberConfigs } from '../member/member-configs.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { StoreOf } from '../store.port.js';
-import { namedAcls } from './acls/named-acls.js';
+import type { Caller } from '../../access/caller.js';
+import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js';
+import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { namedAcls } from '../rules/named-acls.js';
 import { requireFreeParent } from './parent-use.js';
-import { OverlayNetworks } from './ovn/overlay-networks.js';
-import { requireZones } from './zones/zones-of-network.js';
-import { NetworksReconciler } from './networks.reconciler.js';
+import { OverlayNetworks } from '../ovn/overlay-networks.js';
+import { requireZones } from '../zones/zones-of-network.js';
+import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 
 /** A network that is to be made, its driver and where it belongs. */
 export interface NewClusteredNetwork {

@@ -4,9 +4,9 @@ import { listItems } from '@incus/api/values/go-text.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
 import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
-import { Settings } from '../config/settings.js';
-import { WarningsService } from '../warnings/warnings.service.js';
-import { NetworksHere } from './networks-here.js';
+import { Settings } from '../../config/settings.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { NetworksHere } from '../state/networks-here.js';
 
 /** A cable that is pulled out tells nobody. */
 const LOOK_MS = 15_000;

@@ -6,12 +6,12 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import type { Store } from '@incus/db/store/store.js';
 import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
-import { type Caller, link } from '../access/caller.js';
-import { sees } from '../access/rights.js';
-import { type MemberName, MemberNameOf } from '../member/member-name.js';
-import { StoreOf } from '../store.port.js';
-import { networkAllowed, scopeOf } from './network-access.js';
-import { NetworksService } from './networks.service.js';
+import { type Caller, link } from '../../access/caller.js';
+import { sees } from '../../access/rights.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { StoreOf } from '../../store.port.js';
+import { networkAllowed, scopeOf } from '../core/network-access.js';
+import { NetworkLeases } from './network-leases.service.js';
 
 /** Which addresses are in use, and by what: subnets of networks, instances on them, forwards, load balancers. */
 @Injectable()
@@ -19,7 +19,7 @@ export class NetworkAllocationsService {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
-    @Inject(NetworksService) private readonly networks: NetworksService,
+    @Inject(NetworkLeases) private readonly leases: NetworkLeases,
   ) {}
 
   async list(caller: Caller): Promise<NetworkAllocations[]> {
@@ -44,7 +44,7 @@ export class NetworkAllocationsService {
       .filter((address) => address.includes('/'));
     // Of the instances in the network's own project, as in the contract, unless they are not for the caller.
     const tenant = sees(caller, 'instance', project, '') ? project : caller.project;
-    const leases = isParent ? [] : await this.networks.leases({ ...caller, project: tenant }, name);
+    const leases = isParent ? [] : await this.leases.list({ ...caller, project: tenant }, name);
     const listeners = this.store.readNow((view) => [
       ...listNetworkForwards(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'forward' })),
       ...listLoadBalancers(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'load-balancer' })),

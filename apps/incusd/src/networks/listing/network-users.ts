@@ -3,8 +3,8 @@ import { listNicUsers, type NetworkRecord } from '@incus/db/repositories/network
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
-import { sees, seesInherited } from '../access/rights.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
+import { sees, seesInherited } from '../../access/rights.js';
 
 /**
  * Who uses which network, read once for any number of networks. As in the contract, an instance counts once for each of

@@ -6,11 +6,11 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';
 import { PartlyApplied } from '@incus/drivers/network/partly-applied.js';
-import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
-import { until } from '../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../instances/core/instance-runtime.js';
-import { type NetworkDrivers, NetworkDriversOf } from './network-drivers.port.js';
-import { PartialFailures } from './partial-failures.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { until } from '../../../../../test/fixtures/until.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
+import { PartialFailures } from '../state/partial-failures.js';
 
 let daemon: DaemonSlice;
 let bridges: FakeNetworkDriver;

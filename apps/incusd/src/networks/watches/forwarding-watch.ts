@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type BlockedForwarding, blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
-import { Settings } from '../config/settings.js';
-import { Log } from '../log.js';
-import { WarningsService } from '../warnings/warnings.service.js';
-import { NetworksHere } from './networks-here.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { NetworksHere } from '../state/networks-here.js';
 
 /** Other firewalls come and go after us: Docker's with the first container, others with a reload. */
 const LOOK_MS = 60_000;

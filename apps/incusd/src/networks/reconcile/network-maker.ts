@@ -3,14 +3,14 @@ import { messageOf } from '@incus/base/fault.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
-import { WarningsService } from '../warnings/warnings.service.js';
-import { AddressSetsHere } from './address-sets/address-sets-here.js';
-import { ForwardingWatch } from './forwarding-watch.js';
-import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { AddressSetsHere } from '../rules/address-sets-here.js';
+import { ForwardingWatch } from '../watches/forwarding-watch.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkSpecs } from './network-specs.js';
-import { type NetworkRules, NetworksHere } from './networks-here.js';
-import { NetworkNics } from './nic-attachments.port.js';
-import { PartialFailures } from './partial-failures.js';
+import { type NetworkRules, NetworksHere } from '../state/networks-here.js';
+import { NetworkNics } from '../nic-attachments.port.js';
+import { PartialFailures } from '../state/partial-failures.js';
 
 /** Makes networks on this host, with what belongs to them in the database: reserved addresses, access lists and forwards. */
 @Injectable()

@@ -4,7 +4,7 @@ import { networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-
 import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProjectOf, getProject, type ProjectFeature, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../../access/caller.js';
 
 /** The project a request names, and the one whose objects it gets. */
 export interface NetworkScope {

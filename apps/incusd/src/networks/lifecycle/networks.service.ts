@@ -3,7 +3,7 @@ import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { Network, NetworkLease, NetworkPut, NetworksPost, NetworkState } from '@incus/api/networks/network.js';
+import type { Network, NetworkPut, NetworksPost, NetworkState } from '@incus/api/networks/network.js';
 import {
   deleteNetwork,
   findNetwork,
@@ -25,30 +25,29 @@ import type { NetworkDriver } from '@incus/drivers/network/driver.js';
 import { interfaceState } from '@incus/drivers/network/links/interface-state.js';
 import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
-import { may } from '../access/authorizer.js';
-import { listed } from '../access/rights.js';
-import { demandNetworkReferences } from '../access/referenced-objects.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { networkEvent } from './network-events.js';
-import { type MemberName, MemberNameOf } from '../member/member-name.js';
-import { StoreOf } from '../store.port.js';
-import { namedAcls } from './acls/named-acls.js';
-import { requireNotNamedByAcls } from './acls/peer-subjects.js';
-import { loadNetwork, networkAllowed, type NetworkScope, scopeOf } from './network-access.js';
+import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
+import { may } from '../../access/authorizer.js';
+import { listed } from '../../access/rights.js';
+import { demandNetworkReferences } from '../../access/referenced-objects.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { networkEvent } from '../core/network-events.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { StoreOf } from '../../store.port.js';
+import { namedAcls } from '../rules/named-acls.js';
+import { requireNotNamedByAcls } from '../rules/peer-subjects.js';
+import { loadNetwork, networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
 import { ClusteredNetworks, keptNetworkConfig, type NewClusteredNetwork, sharedNetworkKeys } from './clustered-networks.service.js';
-import { NetworkAvailability } from './network-availability.js';
-import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
-import { NETWORK_STATUS, renderInterface, renderNetwork } from './network-render.js';
-import { NetworkLeases } from './network-leases.service.js';
-import { NetworkMaker } from './network-maker.js';
-import { NetworksHere } from './networks-here.js';
-import { NetworkTurns } from './network-turns.js';
-import { NetworkUsers } from './network-users.js';
+import { NetworkAvailability } from '../state/network-availability.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
+import { NETWORK_STATUS, renderInterface, renderNetwork } from '../listing/network-render.js';
+import { NetworkMaker } from '../reconcile/network-maker.js';
+import { NetworksHere } from '../state/networks-here.js';
+import { NetworkTurns } from '../state/network-turns.js';
+import { NetworkUsers } from '../listing/network-users.js';
 import { requireFreeParent } from './parent-use.js';
-import { OverlayNetworks } from './ovn/overlay-networks.js';
-import { UnmanagedInterfaces } from './unmanaged-interfaces.js';
-import { requireZones } from './zones/zones-of-network.js';
+import { OverlayNetworks } from '../ovn/overlay-networks.js';
+import { UnmanagedInterfaces } from '../listing/unmanaged-interfaces.js';
+import { requireZones } from '../zones/zones-of-network.js';
 import { checkNetworkHostAccess } from '@incus/api/projects/project-host-access.js';
 
 /** Managed networks, and the host's own interfaces as far as the contract shows them. */
@@ -57,7 +56,6 @@ export class NetworksService {
   constructor(
     @StoreOf private readonly store: Store,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
-    @Inject(NetworkLeases) private readonly addresses: NetworkLeases,
     @MemberNameOf private readonly member: MemberName,
     @Inject(NetworkTurns) private readonly turns: NetworkTurns,
     @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
@@ -292,13 +290,6 @@ export class NetworksService {
     });
     if (!networkAllowed(scope.requested, name, network !== undefined)) throw notFound('Network not found');
     return network === undefined ? interfaceState(name) : networkDriver(this.drivers, network.type).state(network);
-  }
-
-  /** Leases of the instances of the caller's project; the network's own addresses only to its own project. */
-  async leases(caller: Caller, name: string): Promise<NetworkLease[]> {
-    const network = await this.store.read((view) => this.load(view, caller, name));
-    // Another member gathers what each knows.
-    return caller.identity.kind === 'member' ? this.addresses.here(network, caller.project) : this.addresses.of(network, caller.project);
   }
 
   /** @throws Fault as the contract orders them: the first complaint is what clients see. */

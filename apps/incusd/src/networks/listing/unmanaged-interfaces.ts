@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type HostInterface, hostInterfaces, hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { OpenVSwitch } from '@incus/drivers/ovsdb/open-vswitch.js';
-import { Log } from '../log.js';
-import { OvnSettings } from './ovn/ovn-settings.js';
+import { Log } from '../../log.js';
+import { OvnSettings } from '../ovn/ovn-settings.js';
 
 /** Open vSwitch makes one of these on every host where it runs: in the kernel, or in user space. */
 const SWITCHES = ['ovs-system', 'ovs-netdev'];

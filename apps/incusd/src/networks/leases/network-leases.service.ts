@@ -3,11 +3,13 @@ import { pathEscape } from '@incus/api/values/go-url.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Peers, PeersOf } from '../member/peers.js';
-import { type MemberName, MemberNameOf } from '../member/member-name.js';
-import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
-import { NetworkNics } from './nic-attachments.port.js';
-import { StoreOf } from '../store.port.js';
+import type { Caller } from '../../access/caller.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { loadNetwork } from '../core/network-access.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
+import { NetworkNics } from '../nic-attachments.port.js';
+import { StoreOf } from '../../store.port.js';
 
 /** Others have this long to tell what their DHCP servers gave. */
 const ASK_MS = 5_000;
@@ -22,6 +24,13 @@ export class NetworkLeases {
     @PeersOf private readonly peers: Peers,
     @MemberNameOf private readonly member: MemberName,
   ) {}
+
+  /** Lists the leases of the instances in the caller's project. @throws Fault `not-found` */
+  async list(caller: Caller, name: string): Promise<NetworkLease[]> {
+    const network = await this.store.read((view) => loadNetwork(view, this.member(), caller, name));
+    // A member that asks collects the answers of all members itself.
+    return caller.identity.kind === 'member' ? this.here(network, caller.project) : this.of(network, caller.project);
+  }
 
   /** Those of a project's instances, on all members that answer; the network's own addresses only for its own project. */
   async of(network: NetworkRecord, project: string): Promise<NetworkLease[]> {
