@@ -10,6 +10,7 @@ const may = {
   'libs/db': ['libs/base', 'libs/api', 'libs/cluster/src/ports'],
   'apps/incus': ['libs/base', 'libs/api', 'libs/client'],
   'apps/incusd': ['libs', 'proto/generated'],
+  'apps/lxd-to-incus': ['libs', 'apps/incusd'],
   'test/conformance': ['libs/base', 'libs/api', 'libs/client', 'test/fixtures'],
 };
 /**
@@ -19,14 +20,14 @@ const may = {
 const orders = {
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
-    instances profiles projects server certificates identity audit cluster guest-api evacuation healing metrics cluster-log metadata
-    takeover`,
+    instances profiles projects server certificates identity audit cluster guest-api evacuation healing metrics cluster-log metadata`,
   'apps/incusd/src/cluster': 'log members groups join peers recovery',
   'apps/incusd/src/instances': `core id-maps devices admission spec placement guest listing intents lifecycle update create rebuild
     backups snapshots migration startup recover logs access console exec files metadata nbd nvram debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy',
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
     leases dns zones bgp listing lifecycle`,
+  'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'libs/api/src': 'values filter host access images instances devices networks projects storage cluster server',
   'libs/client/src': 'resources web simplestreams',
   'libs/cluster/src': 'ports raft runtime memory',

@@ -3,6 +3,7 @@ const base = {
   testEnvironment: 'node',
   extensionsToTreatAsEsm: ['.ts'],
   moduleNameMapper: {
+    '^@incus/incusd-app/(.*)\\.js$': '<rootDir>/apps/incusd/src/$1.ts',
     '^@incus/([a-z]+)/(.*)\\.js$': '<rootDir>/libs/$1/src/$2.ts',
     '^(\\.{1,2}/.*)\\.js$': '$1',
   },

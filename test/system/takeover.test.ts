@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { refuseOrphans } from '../../apps/incusd/src/takeover/orphans.js';
+import { refuseOrphans } from '../../apps/lxd-to-incus/src/host/orphans.js';
 import { OvnStack } from '../fixtures/ovn-stack.js';
 import { ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';

@@ -97,6 +97,8 @@ const ENTRIES = {
   [`${dist}/main.js`]: `${dist}/incusd-main.cjs`,
   'libs/cluster/dist/runtime/worker/main.js': `${dist}/incusd-raft.cjs`,
   'libs/drivers/dist/documents/thread.js': `${dist}/incusd-documents.cjs`,
+  // Beside the daemon, whose threads and native add-ons it uses.
+  'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };
 
 for (const [entry, outfile] of Object.entries(ENTRIES)) {

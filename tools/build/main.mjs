@@ -20,7 +20,7 @@ function step(name, argv) {
 }
 
 if (!updateModules(root)) process.exit(1);
-step('types and code', [node, 'node_modules/typescript/bin/tsc', '-b', 'apps/incusd', 'apps/incus']);
+step('types and code', [node, 'node_modules/typescript/bin/tsc', '-b', 'apps/incusd', 'apps/incus', 'apps/lxd-to-incus']);
 step('native helper', [node, 'tools/build/native.mjs']);
 if (!process.argv.includes('--no-bundle')) {
   step('command line', [node, 'tools/build/bundle-cli.mjs']);

@@ -54,5 +54,5 @@ function isClustered(): boolean {
 
 /** Not one of the short-lived commands. */
 function isDaemon(args: readonly string[]): boolean {
-  return !['cluster', 'takeover'].includes(args[0] ?? '') && !args.some((argument) => ['--version', '--help', '-h'].includes(argument));
+  return args[0] !== 'cluster' && !args.some((argument) => ['--version', '--help', '-h'].includes(argument));
 }

@@ -34,7 +34,7 @@ import { Lifecycle } from './lifecycle.js';
 import { createLog, type Log } from './log.js';
 import { loadCertificate, loadOrCreateCertificate, ShownCertificate } from './member/certificate.js';
 import { applyGlobalPatch } from './server/database-patch.js';
-import { refuseForeignState } from './takeover/journal.js';
+import { refuseForeignState } from './config/foreign-state.js';
 import { USAGE } from './usage.js';
 import { VERSION } from './config/version.js';
 import { DaemonMetrics } from './metrics/daemon-metrics.js';
@@ -63,10 +63,6 @@ async function run(given: readonly string[]): Promise<void> {
       process.umask(0o077);
       const raft = join(paths.databases, storedLogFolder(paths.localDatabase));
       process.exitCode = await runClusterCommand(rest, { ...paths, raft }, processTerminal);
-    } else if (subcommand === 'takeover') {
-      // Its modules would take their time at every start of the daemon.
-      const { runTakeover } = await import('./takeover/command.js');
-      process.exit(await runTakeover(rest, readSettings({}, process.env)));
     } else if (subcommand === 'activateifneeded') {
       const { paths } = readSettings({}, process.env);
       const isTold = rest.includes('--debug') || rest.includes('-d');

@@ -1,0 +1,24 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+
+/** In the state directory: `lxd-to-incus` keeps its journal there, and the files that `--back` restores. */
+export const TAKEOVER_DIRECTORY = 'takeover';
+export const takeoverDirectory = (dir: string): string => join(dir, TAKEOVER_DIRECTORY);
+export const takeoverJournalPath = (dir: string): string => join(takeoverDirectory(dir), 'takeover.json');
+
+/** Whether a state directory has the database of LXD or stock Incus. */
+export const hasForeignDatabase = (dir: string): boolean => existsSync(join(dir, 'database/global/metadata1'));
+
+/** Runs before the daemon touches anything. @throws Fault `precondition`: the state directory is not, or not yet, this daemon's */
+export function refuseForeignState(dir: string): void {
+  const journal = takeoverJournalPath(dir);
+  const stage = existsSync(journal) ? (JSON.parse(readFileSync(journal, 'utf8')) as { readonly stage: string }).stage : undefined;
+  if (stage === 'moving' || stage === 'returning')
+    throw new Fault('precondition', 'A takeover was interrupted. Run "lxd-to-incus --back" to restore the source server, then start again');
+  if (!hasForeignDatabase(dir)) return;
+  throw new Fault(
+    'precondition',
+    `${dir} has the state of a stock Incus. Run "lxd-to-incus" to take over its instances and everything else`,
+  );
+}

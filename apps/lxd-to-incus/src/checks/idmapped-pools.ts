@@ -1,0 +1,66 @@
+import { release } from 'node:os';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { messageOf } from '@incus/base/fault.js';
+import { listInstances } from '@incus/db/repositories/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
+import { isAtLeast } from '@incus/drivers/instance/qemu/host/qemu-version.js';
+import type { PoolSpec } from '@incus/drivers/storage/driver.js';
+import { fileSystemOf } from '@incus/drivers/storage/file-systems.js';
+import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
+import { specOf } from '@incus/incusd-app/storage/volume-names.js';
+import { type Finding, obstacle } from '@incus/db/takeover/finding.js';
+
+/**
+ * An obstacle if unprivileged containers use a pool without idmapped mounts: the source shifts their files, and we do not.
+ * @param pool With the path at which its files are now. @param version Of its driver.
+ */
+export async function idmapFindings(view: View, pool: PoolSpec, version: string, nodeId: number, sidecar: string): Promise<Finding[]> {
+  const volumes = mappedVolumes(view, pool.name, nodeId);
+  if (volumes.length === 0) return [];
+  const about = `storage pool "${pool.name}"`;
+  const what = 'is used by unprivileged containers';
+  const fileSystems = new Set(volumes.map((volume) => fileSystemIn(pool, volume)));
+  const canTry = pool.driver === 'dir' || (pool.driver === 'btrfs' && (await isMountPoint(pool.path)));
+  if (!canTry) {
+    const needed = new Set([...fileSystems].flatMap((fileSystem) => missingVersions(fileSystem, release(), version)));
+    if (needed.size === 0) return [];
+    return [obstacle(about, `${what}, and has no idmapped mounts`, `Upgrade to ${[...needed].join(' and ')} or later`)];
+  }
+  try {
+    const fileSystem = await withoutIdmappedMounts(sidecar, pool.path);
+    return fileSystem === undefined ? [] : [obstacle(about, `${what}, and ${idmappedMountsAdvice(fileSystem)}`, '')];
+  } catch (error) {
+    return [obstacle(about, `${what}, which need idmapped mounts (Linux 5.12 or later): ${messageOf(error)}`, '')];
+  }
+}
+
+/** What a file system that is not mounted lacks for idmapped mounts. @param zfs Version of its module. */
+export function missingVersions(fileSystem: string, kernel: string, zfs: string): string[] {
+  const minor = fileSystem === 'btrfs' ? 15 : 12;
+  return [
+    ...(isAtLeast(kernel, 5, minor) ? [] : [`Linux 5.${minor}`]),
+    ...(fileSystem !== 'zfs' || isAtLeast(zfs, 2, 2) ? [] : ['ZFS 2.2']),
+  ];
+}
+
+const fileSystemIn = (pool: PoolSpec, volume: StorageVolumeRecord): string =>
+  pool.driver === 'lvm' || isTrue(volume.config['zfs.block_mode']) ? fileSystemOf(pool, specOf(volume)) : pool.driver;
+
+/** Root volumes and custom volumes of this member's unprivileged containers. */
+function mappedVolumes(view: View, pool: string, nodeId: number): StorageVolumeRecord[] {
+  const used = new Set<string>();
+  for (const { type, name, project, nodeId: owner, expandedConfig, expandedDevices } of listInstances(view, undefined)) {
+    if (type !== 'container' || owner !== nodeId || isTrue(expandedConfig['security.privileged'])) continue;
+    used.add(`container/${project}/${name}`);
+    for (const device of Object.values(expandedDevices))
+      if (device['pool'] === pool)
+        used.add(`custom/${effectiveProject(view, project, 'storage.volumes')}/${device['source']?.split('/')[0]}`);
+  }
+  return listStorageVolumes(view, pool).filter(
+    ({ type, project, name, contentType, config, nodeId: owner = nodeId }) =>
+      owner === nodeId && used.has(`${type}/${project}/${name}`) && contentType === 'filesystem' && !isTrue(config['security.unmapped']),
+  );
+}

@@ -1,0 +1,223 @@
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Fault, faultFrom } from '@incus/base/fault.js';
+import type { Place } from '@incus/db/takeover/content.js';
+import type { DaemonPlace } from '../host/daemon-place.js';
+import type { RunningInstance } from '@incus/db/takeover/running-instances.js';
+import type { ShiftedTree } from '../host/shifted-owners.js';
+import { TAKEOVER_DIRECTORY, takeoverDirectory, takeoverJournalPath } from '@incus/incusd-app/config/foreign-state.js';
+
+/**
+ * Where a takeover is. `preparing`: the source runs as before. `moving` and `returning` have no daemon that could work with what is
+ * there.
+ */
+export type Stage = 'preparing' | 'moving' | 'starting' | 'taken' | 'returning';
+
+/** Something that was done to files. Safe to take back when it was not done, or twice. */
+export type FileStep =
+  | { readonly kind: 'rename'; readonly from: string; readonly to: string }
+  /** A link to a stand-in, where a folder was. */
+  | { readonly kind: 'create'; readonly path: string }
+  /** From here on our state directory was filled: whatever is in it goes when this is taken back. */
+  | { readonly kind: 'fill' };
+
+export interface TakeoverNote {
+  readonly stage: Stage;
+  readonly startedAt: string;
+  /** In words, such as `LXD 5.0.2`. */
+  readonly source: string;
+  /** Its state directory. */
+  readonly sourceDir: string;
+  /** Undefined: it did not run. */
+  readonly sourceDaemon?: DaemonPlace | undefined;
+  /** Ours, as it ran before; undefined: it did not. */
+  readonly ownDaemon?: DaemonPlace | undefined;
+  readonly steps: readonly FileStep[];
+  /** Trees whose files get other owners, from before the first one does. */
+  readonly shifted: readonly ShiftedTree[];
+  /** All of them have. */
+  readonly isShifted: boolean;
+  /** On the way back: what the source leaves alone has its old owners again. */
+  readonly isShiftedBack?: boolean;
+  /** Files that have not, in words. */
+  readonly wrongOwners?: readonly string[];
+  /** On the way back: the source can use its pools again. */
+  readonly arePoolsReleased?: boolean;
+  /** Instances that ran. */
+  readonly ran: readonly RunningInstance[];
+  readonly isClustered: boolean;
+  /** This server's key in the database, once its pools are opened here. */
+  readonly nodeId?: number;
+  /** Addresses of everything that was there, to tell what was made since. */
+  readonly content: readonly string[];
+  /** To tell what has moved since. */
+  readonly places?: readonly Place[];
+}
+
+/** Their entries move one by one: pools that are made after the takeover do not go back. */
+export const POOL_DIRECTORIES = ['storage-pools', 'disks'];
+const LEFT_BEHIND = 'left-behind-';
+
+/**
+ * What a takeover did so far, on disk before it is done: whoever is killed in the middle leaves enough to go back. One file, replaced
+ * as a whole.
+ */
+export class TakeoverJournal {
+  private constructor(
+    private readonly dir: string,
+    private note: TakeoverNote,
+  ) {}
+
+  static find(dir: string): TakeoverJournal | undefined {
+    const path = takeoverJournalPath(dir);
+    return existsSync(path) ? new TakeoverJournal(dir, JSON.parse(readFileSync(path, 'utf8')) as TakeoverNote) : undefined;
+  }
+
+  static begin(dir: string, note: Omit<TakeoverNote, 'stage' | 'steps' | 'shifted' | 'isShifted'>): TakeoverJournal {
+    const journal = new TakeoverJournal(dir, { ...note, stage: 'preparing', steps: [], shifted: [], isShifted: false });
+    journal.save();
+    return journal;
+  }
+
+  get current(): TakeoverNote {
+    return this.note;
+  }
+
+  change(changes: Partial<TakeoverNote>): void {
+    this.note = { ...this.note, ...changes };
+    this.save();
+  }
+
+  /** Notes the step, then does it. Nothing happens where there is nothing to move. */
+  rename(from: string, to: string): void {
+    if (!isPresent(from)) return;
+    this.add({ kind: 'rename', from, to });
+    mkdirSync(dirname(to), { recursive: true });
+    renameSync(from, to);
+  }
+
+  /**
+   * Moves a folder aside and puts a link to a stand-in with one file in its place.
+   * Both are noted in one step: a server that finds neither makes an empty database.
+   */
+  exchange(folder: string, aside: string, file: string, content: string): void {
+    if (!existsSync(folder)) return;
+    this.change({ steps: [...this.note.steps, { kind: 'rename', from: folder, to: aside }, { kind: 'create', path: folder }] });
+    mkdirSync(standIn(folder), { recursive: true, mode: 0o700 });
+    writeFileSync(join(standIn(folder), file), content, { flush: true });
+    renameSync(folder, aside);
+    symlinkSync(standIn(folder), folder);
+  }
+
+  /** Our state directory is empty, and is filled from now on. */
+  fill(): void {
+    this.add({ kind: 'fill' });
+  }
+
+  /** Takes back all steps, newest first. What is taken back is not noted any more, so that an interruption does no harm. */
+  undo(): void {
+    for (let steps = this.note.steps; steps.length > 0; steps = this.note.steps) {
+      const [last] = steps.slice(-1);
+      if (last?.kind === 'create') removeStandIn(last.path);
+      else if (last?.kind === 'fill') this.empty();
+      else if (last !== undefined && isPresent(last.to)) putBack(last.to, last.from);
+      this.change({ steps: steps.slice(0, -1) });
+    }
+  }
+
+  /** What was made since stays beside, until {@link end}. */
+  private empty(): void {
+    const after = join(takeoverDirectory(this.dir), 'after');
+    mkdirSync(after, { recursive: true });
+    for (const name of namesIn(this.dir)) {
+      rmSync(join(after, name), { recursive: true, force: true });
+      renameSync(join(this.dir, name), join(after, name));
+    }
+  }
+
+  /** After {@link undo}: keeps the pools that were made since the takeover. @returns Their folder; undefined: there are none. */
+  keepNewPools(): string | undefined {
+    const after = join(takeoverDirectory(this.dir), 'after');
+    if (!POOL_DIRECTORIES.some((name) => existsSync(join(after, name)) && readdirSync(join(after, name)).length > 0)) return undefined;
+    const kept = join(this.dir, `${LEFT_BEHIND}${this.note.startedAt}`);
+    renameSync(after, kept);
+    return kept;
+  }
+
+  /** Nothing can be taken back any more. What was kept for it goes, too. */
+  end(): void {
+    rmSync(takeoverJournalPath(this.dir), { force: true });
+    rmSync(takeoverDirectory(this.dir), { recursive: true, force: true });
+  }
+
+  private add(step: FileStep): void {
+    this.change({ steps: [...this.note.steps, step] });
+  }
+
+  private save(): void {
+    const path = takeoverJournalPath(this.dir);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    try {
+      writeFileSync(`${path}.new`, `${JSON.stringify(this.note, undefined, 2)}\n`, { mode: 0o600, flush: true });
+    } catch (error) {
+      throw faultFrom(`Could not write ${path}. Make room there, and run "lxd-to-incus --back"`, error);
+    }
+    renameSync(`${path}.new`, path);
+    sync(dirname(path));
+  }
+}
+
+/** Everything in our state directory that belongs to a server. */
+export const namesIn = (dir: string): string[] =>
+  readdirSync(dir).filter((name) => name !== TAKEOVER_DIRECTORY && name !== 'lost+found' && !name.startsWith(LEFT_BEHIND));
+
+/** Also a link that leads nowhere from its new place. */
+const isPresent = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+function putBack(from: string, to: string): void {
+  if (existsSync(to) && !removeEmpty(to))
+    throw new Fault('conflict', `Cannot move "${from}" back: "${to}" exists. Move it away, then run the command again`);
+  mkdirSync(dirname(to), { recursive: true });
+  renameSync(from, to);
+}
+
+const standIn = (folder: string): string => `${folder}.stand-in`;
+
+function removeStandIn(path: string): void {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  // Earlier versions put a file there.
+  if (found?.isFile() === true || (found?.isSymbolicLink() === true && readlinkSync(path) === standIn(path))) rmSync(path);
+  rmSync(standIn(path), { recursive: true, force: true });
+}
+
+/** Folders without files: the source makes them even when it does not start. @returns Whether it is gone. */
+function removeEmpty(path: string): boolean {
+  if (!lstatSync(path).isDirectory()) return false;
+  if (!readdirSync(path).every((name) => removeEmpty(join(path, name)))) return false;
+  rmdirSync(path);
+  return true;
+}
+
+function sync(path: string): void {
+  const file = openSync(path, 'r');
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,37 @@
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Settings } from '@incus/incusd-app/config/settings.js';
+import type { DriverFactsService } from '@incus/incusd-app/drivers/driver-facts.service.js';
+import { ConfigChecks } from '@incus/incusd-app/instances/admission/config-checks.js';
+import type { Log } from '@incus/incusd-app/log.js';
+import type { ServerCertificate } from '@incus/incusd-app/member/certificate.js';
+import type { Peers } from '@incus/incusd-app/member/peers.js';
+import type { ThisMember } from '@incus/incusd-app/member/this-member.js';
+import type { NetworkDrivers } from '@incus/incusd-app/networks/network-drivers.port.js';
+import { networkDriversProvider } from '@incus/incusd-app/networks/networks.module.js';
+import type { OvnSettings } from '@incus/incusd-app/networks/ovn/ovn-settings.js';
+import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
+import { storageDriversProvider } from '@incus/incusd-app/storage/storage.module.js';
+
+/** What the daemon will work with on this machine, without the daemon. */
+export interface Drivers {
+  readonly storage: StorageDrivers;
+  readonly networks: NetworkDrivers;
+  /** The directory with the agents for VMs; empty for the distribution's. */
+  readonly agentPath: string;
+  /** Judges instances of a database as the daemon does. */
+  readonly checks: (view: View) => ConfigChecks;
+}
+
+export async function driversOf(settings: Settings, log: Log): Promise<Drivers> {
+  // Nothing is brought up with them: they only say what they know.
+  const nobody = { fingerprint: '' } as ServerCertificate;
+  return {
+    storage: await storageDriversProvider.useFactory(settings, log),
+    networks: networkDriversProvider.useFactory(settings, nobody, { id: 1 } as ThisMember, log, {} as OvnSettings),
+    agentPath: settings.agentPath,
+    checks: (view) => {
+      const store = { readNow: <T>(work: (view: View) => T): T => work(view) } as unknown as Store;
+      return new ConfigChecks(store, new Map(), settings, undefined as unknown as DriverFactsService, undefined as unknown as Peers);
+    },
+  };
+}
