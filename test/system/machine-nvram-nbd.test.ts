@@ -91,7 +91,7 @@ async function expectNoExport(): Promise<void> {
 const diskServers = (): number =>
   readdirSync('/proc')
     .map((pid) => inspectProcess(Number(pid))?.argv ?? [])
-    .filter((argv) => argv[0] === 'qemu-nbd' && argv.at(-1)?.startsWith(owner.dir)).length;
+    .filter((argv) => argv.some((word) => /(^|\/)qemu-nbd$/.test(word)) && argv.at(-1)?.startsWith(owner.dir)).length;
 
 (machinesAreUsable() ? describe : describe.skip)('an empty virtual machine', () => {
   beforeAll(async () => {

@@ -61,12 +61,134 @@ import { SnapshotScheduler } from './volumes/snapshots/snapshot-scheduler.js';
 import { NbdService } from './instances/nbd/nbd.service.js';
 import { nbdRoutes } from './instances/nbd/nbd.upgrade.js';
 
-/** Features in the order they start, and how to stop them. The order is this list, not the sum of hooks. */
+interface Stopping extends StopRequest {
+  /** How long running operations may take when only the daemon stops. */
+  readonly drainMs: number;
+}
+
+interface Step {
+  start?(): Promise<void> | void;
+  stop?(request: Stopping): Promise<void> | void;
+}
+
+/** The features of a running daemon. */
 export interface Features {
-  readonly nest: INestApplication;
+  readonly steps: readonly Step[];
 }
 
 export async function startFeatures(nest: INestApplication, handlers: Handlers): Promise<Features> {
+  const steps = stepsOf(nest, handlers);
+  for (const step of steps) await step.start?.();
+  return { steps };
+}
+
+export async function stopFeatures({ steps }: Features, request: StopRequest, drainMs: number): Promise<void> {
+  for (const step of steps.toReversed()) await step.stop?.({ ...request, drainMs });
+}
+
+/** Steps start from the top and stop from the bottom, so each one can rely on those above it for its whole life. */
+function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
+  const log = nest.get<Log>(Log.token);
+  const lifecycle = nest.get<Lifecycle>(LifecycleOf.token);
+  const logFailure = (message: string) => (error: unknown) => log.error({ err: error }, message);
+  const server = nest.get(ServerService);
+  const warnings = nest.get(WarningsService);
+  const overlays = nest.get(OverlayReconciler);
+  const backups = nest.get(BackupSweeper);
+  const recovery = nest.get(InstanceRecovery);
+  const https = nest.get(HttpsListener);
+  const dns = nest.get(DnsServer);
+  const bgp = nest.get(BgpSpeaker);
+  const snapshots = nest.get(SnapshotScheduler);
+  const rebalancer = nest.get(RebalanceScheduler);
+  return [
+    { start: () => registerUpgrades(nest) },
+    nest.get<AuditTrail>(AuditTrailOf.token),
+    { stop: () => nest.get(DaemonMetrics).close() },
+    server,
+    nest.get(EventTargets),
+    nest.get(OpenFgaTuples),
+    nest.get(AuditWebhook),
+    { stop: () => warnings.stop() },
+
+    nest.get(Patches),
+    nest.get(PoolMounts),
+    nest.get(PoolsReconciler),
+    nest.get(VolumeRecovery),
+    nest.get(DaemonStorageService),
+    nest.get(ImageSweeper),
+    nest.get(ImageFetcher),
+
+    nest.get(NetworksReconciler),
+    { start: () => overlays.start() },
+    nest.get(ForwardingWatch),
+    nest.get(UplinkWatch),
+
+    { start: () => backups.start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind)]), stop: () => backups.stop() },
+    recovery,
+    nest.get(SharedInstances),
+    nest.get(LeaseRenewer),
+    nest.get(InstanceAclsReconciler),
+    nest.get(DescriptionKeeper),
+    nest.get(GuestApiListener),
+    nest.get(MachineApi),
+
+    nest.get(ClusterCertificateService),
+    { start: () => listenForHttps(https, server, handlers, log), stop: () => https.close() },
+    {
+      start: () => dns.listenOn(server.config()['core.dns_address'] ?? '').catch(logFailure('could not start the DNS server')),
+      stop: () => dns.close(),
+    },
+    {
+      start: () => bgp.configure(server.config()).catch(logFailure('could not start the BGP speaker')),
+      // A host still forwards packets without the daemon, so its peers keep the routes for a while.
+      stop: ({ host }) => bgp.close(host ? ERRORS.shutdown : undefined),
+    },
+    nest.get(CertificateTokens),
+    nest.get(MembersService),
+    nest.get(JoinTokens),
+    nest.get(ClusterAdmission),
+    nest.get(HostWarnings),
+    // Resolves the warnings of earlier runs that no step above has raised again.
+    { start: () => warnings.start() },
+    nest.get(DiskWatch),
+
+    // The steps below stop while the API is still served.
+    {
+      async stop({ host }) {
+        if (host) {
+          await recovery.stopAll();
+          await nest.get(NetworksReconciler).shutdown();
+        }
+        // At once: it must not bring up networks that were just shut down.
+        overlays.stop();
+      },
+    },
+    nest.get(ImageReplication),
+    nest.get(ImageRefreshService),
+    { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
+    nest.get(NbdService),
+    nest.get(EvacuationService),
+    {
+      start: () => rebalancer.start(),
+      async stop({ host, force, drainMs }) {
+        // The rebalancer waits for its move, which the drain may have to cancel.
+        const rebalanced = rebalancer.stop();
+        // A host shutdown can wait for running operations. A restart of the daemon should not have to.
+        const patienceMs = host ? server.shutdownPatienceMs : drainMs;
+        await nest.get(OperationsService).drain(force ? 0 : patienceMs);
+        await rebalanced;
+      },
+    },
+    nest.get(HealingService),
+    {
+      start: () =>
+        void lifecycle.autostarts(recovery.autostart(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
+    },
+  ];
+}
+
+function registerUpgrades(nest: INestApplication): void {
   const upgrades = nest.get<Upgrades>(UpgradesOf.token);
   upgrades.register(operationWebsocketRoute(nest.get(OperationsService)));
   upgrades.register(sftpRoute('/1.0/instances/:name/sftp', nest.get(InstanceFiles)));
@@ -74,115 +196,12 @@ export async function startFeatures(nest: INestApplication, handlers: Handlers):
   for (const route of nbdRoutes(nest.get(NbdService))) upgrades.register(route);
   upgrades.register(movesRoute(nest.get(MoveReception)));
   upgrades.register(liveMovesRoute(nest.get(LiveConnections)));
-  nest.get<AuditTrail>(AuditTrailOf.token).start();
-  const server = nest.get(ServerService);
-  await server.start();
-  nest.get(EventTargets).start();
-  nest.get(OpenFgaTuples).start();
-  nest.get(AuditWebhook).start();
-  await nest.get(Patches).start();
-  await nest.get(PoolMounts).start();
-  nest.get(PoolsReconciler).start();
-  await nest.get(VolumeRecovery).start();
-  await nest.get(DaemonStorageService).start();
-  await nest.get(ImageSweeper).start();
-  nest.get(ImageFetcher).start();
-  await nest.get(NetworksReconciler).start();
-  nest.get(OverlayReconciler).start();
-  nest.get(ForwardingWatch).start();
-  nest.get(UplinkWatch).start();
-  const recovery = nest.get(InstanceRecovery);
-  await nest.get(BackupSweeper).start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind)]);
-  await recovery.start();
-  await nest.get(SharedInstances).start();
-  await nest.get(LeaseRenewer).start();
-  nest.get(InstanceAclsReconciler).start();
-  nest.get(DescriptionKeeper).start();
-  await nest.get(GuestApiListener).start();
-  await nest.get(MachineApi).start();
-  const https = nest.get(HttpsListener);
-  const log = nest.get<Log>(Log.token);
-  await nest.get(ClusterCertificateService).start();
-  https.serve(handlers);
-  const { api, cluster, metrics } = server.listenAddresses();
-  // An address that has gone from the host must not keep the daemon from starting: the socket is how it gets repaired. Nor
-  // must that of the clients keep the other members from being heard.
-  for (const address of [{ cluster }, { api }, { metrics }])
-    await https.listenOn(address).catch((error: unknown) => log.error({ err: error, ...address }, 'could not start the HTTPS listener'));
-  await nest
-    .get(DnsServer)
-    .listenOn(server.config()['core.dns_address'] ?? '')
-    .catch((error: unknown) => log.error({ err: error }, 'could not start the DNS server'));
-  await nest
-    .get(BgpSpeaker)
-    .configure(server.config())
-    .catch((error: unknown) => log.error({ err: error }, 'could not start the BGP speaker'));
-  await nest.get(CertificateTokens).start();
-  nest.get(SnapshotScheduler).start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]);
-  nest.get(ImageReplication).start();
-  nest.get(ImageRefreshService).start();
-  nest.get(MembersService).start();
-  nest.get(JoinTokens).start();
-  nest.get(ClusterAdmission).start();
-  nest.get(EvacuationService).start();
-  nest.get(HealingService).start();
-  nest.get(RebalanceScheduler).start();
-  await nest.get(HostWarnings).start();
-  nest.get(WarningsService).start();
-  nest.get(DiskWatch).start();
-  const lifecycle = nest.get<Lifecycle>(LifecycleOf.token);
-  const started = lifecycle.autostarts(recovery.autostart(lifecycle.stopping));
-  void started.catch((error: unknown) => log.error({ err: error }, 'could not start instances automatically'));
-  return { nest };
 }
 
-export async function stopFeatures(features: Features, request: StopRequest, drainMs: number): Promise<void> {
-  const { nest } = features;
-  await nest.get(HealingService).stop();
-  const rebalanced = nest.get(RebalanceScheduler).stop();
-  // Who stops the host's instances too can wait for what is under way; who only replaces the daemon should not have to.
-  const patienceMs = request.host ? nest.get(ServerService).shutdownPatienceMs : drainMs;
-  await nest.get(OperationsService).drain(request.force ? 0 : patienceMs);
-  await rebalanced;
-  await nest.get(NbdService).stop();
-  await nest.get(SnapshotScheduler).stop();
-  await nest.get(ImageRefreshService).stop();
-  await nest.get(ImageReplication).stop();
-  if (request.host) {
-    await nest.get(InstanceRecovery).stopAll();
-    await nest.get(NetworksReconciler).shutdown();
-  }
-  nest.get(OverlayReconciler).stop();
-  nest.get(CertificateTokens).stop();
-  nest.get(MembersService).stop();
-  nest.get(JoinTokens).stop();
-  nest.get(ClusterAdmission).stop();
-  nest.get(ClusterCertificateService).stop();
-  await nest.get(HttpsListener).close();
-  // A host that goes on without the daemon still forwards packets: its neighbours keep the routes for a while.
-  nest.get(BgpSpeaker).close(request.host ? ERRORS.shutdown : undefined);
-  await nest.get(DnsServer).close();
-  await nest.get(ServerService).stop();
-  nest.get(DaemonMetrics).close();
-  await nest.get(DescriptionKeeper).stop();
-  await nest.get(LeaseRenewer).stop();
-  nest.get(SharedInstances).stop();
-  await nest.get(MachineApi).stop();
-  await nest.get(GuestApiListener).stop();
-  nest.get(InstanceAclsReconciler).stop();
-  await nest.get(InstanceRecovery).stop();
-  await nest.get(ImageFetcher).stop();
-  await nest.get(ImageSweeper).stop();
-  nest.get(NetworksReconciler).stop();
-  await nest.get(ForwardingWatch).stop();
-  nest.get(UplinkWatch).stop();
-  await nest.get(BackupSweeper).stop();
-  await nest.get(PoolsReconciler).stop();
-  await nest.get(PoolMounts).stop();
-  await nest.get(DiskWatch).stop();
-  await nest.get(WarningsService).stop();
-  await nest.get(OpenFgaTuples).stop();
-  await nest.get(AuditWebhook).stop();
-  await nest.get(EventTargets).stop();
-  await nest.get<AuditTrail>(AuditTrailOf.token).stop();
+/** An address that the host has lost must not keep the daemon from starting, or from listening on its other addresses. */
+async function listenForHttps(https: HttpsListener, server: ServerService, handlers: Handlers, log: Log): Promise<void> {
+  https.serve(handlers);
+  const { api, cluster, metrics } = server.listenAddresses();
+  for (const address of [{ cluster }, { api }, { metrics }])
+    await https.listenOn(address).catch((error: unknown) => log.error({ err: error, ...address }, 'could not start the HTTPS listener'));
 }
