@@ -20,7 +20,7 @@ test('it boots by UEFI, with its agent, a TPM and a NIC', async () => {
 });
 
 test('it keeps its memory and a hot-plugged disk over a stateful stop and a live migration', async () => {
-  await vm.change({ disks: [...(vm.spec.disks ?? []), vm.disk('data')] });
+  await vm.change({ disks: [...vm.spec.disks, vm.disk('data')] });
   await vm.shell('echo kept >/run/mark');
   await vm.save();
   await vm.resume();

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import type { DiskSpec } from '@incus/drivers/instance/disk.js';
+import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import { DrivenVm } from '../fixtures/driven-vm.js';
 import { machineFiles } from '../fixtures/machine.js';
 import { Seeded } from '../simulation/seeded.js';
@@ -25,7 +25,7 @@ afterAll(async () => {
 });
 
 const toggleDisk = (device: string, bus: DiskSpec['bus']) => (): Promise<void> => {
-  const { disks = [] } = vm.spec;
+  const { disks } = vm.spec;
   const others = disks.filter((disk) => disk.device !== device);
   return vm.change({ disks: others.length < disks.length ? others : [...disks, vm.disk(device, bus)] });
 };

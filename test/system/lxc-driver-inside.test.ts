@@ -3,7 +3,10 @@ import { describe, expect, jest, test } from '@jest/globals';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { InstanceHandle, InstanceSpec, MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { bed, hostCommand, request, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
 
@@ -14,7 +17,7 @@ when('inside containers on LXC', () => {
   useBed();
 
   describe('commands', () => {
-    let spec: InstanceSpec;
+    let spec: ContainerSpec;
     let handle: InstanceHandle;
     const running = async (): Promise<void> => {
       spec = specOf('exec');
@@ -169,7 +172,7 @@ when('inside containers on LXC', () => {
   });
 
   describe('files', () => {
-    const connect = async (spec: InstanceSpec, handle: InstanceHandle | undefined) =>
+    const connect = async (spec: ContainerSpec, handle: InstanceHandle | undefined) =>
       SftpClient.connect(await bed.driver.openFiles(spec, handle));
 
     test.each([false, true])('read, write, list and attributes; running: %p', async (isRunning) => {
@@ -466,8 +469,8 @@ when('inside containers on LXC', () => {
     });
 
     test('environment, sysctl and limits of the kernel reach init; the limits commands too', async () => {
-      const config = { 'environment.GREETING': 'hello there', 'limits.kernel.nofile': '512', 'linux.sysctl.net.ipv4.ip_forward': '1' };
-      const spec = specOf('settings', { config });
+      const config = { 'limits.kernel.nofile': '512', 'linux.sysctl.net.ipv4.ip_forward': '1' };
+      const spec = specOf('settings', { config, init: { environment: { GREETING: 'hello there' } } });
       const handle = await start(spec);
       const { pid } = handle;
       expect((await run(spec, handle, 'ulimit -n')).stdout).toBe('512');

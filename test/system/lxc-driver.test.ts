@@ -3,7 +3,7 @@ import { describe, expect, jest, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { inspectProcess } from '@incus/drivers/host/detached.js';
 import { closeProcessBroker } from '@incus/drivers/host/process.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
@@ -160,7 +160,7 @@ when('containers on LXC', () => {
       expect(bed.stops).toEqual([]);
     });
 
-    test.each<[string, Partial<InstanceSpec>, RegExp]>([
+    test.each<[string, Partial<ContainerSpec>, RegExp]>([
       ['an option LXC does not know', { config: { 'raw.lxc': 'lxc.nonsense = 1' } }, /Unsupported config key/],
       ['an init that is missing', { config: { 'raw.lxc': 'lxc.init.cmd = /missing' } }, /Failed to exec "\/missing"/],
       ['a root file system that is missing', { rootfsPath: '/nonexistent/rootfs' }, /No such file or directory/],

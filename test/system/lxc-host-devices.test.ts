@@ -4,9 +4,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deviceNumber } from '@incus/drivers/host/device-number.js';
-import { nodeMount } from '@incus/drivers/instance/device-node.js';
-import type { MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
-import type { DeviceNode } from '@incus/drivers/instance/made-source.js';
+import { nodeMount } from '@incus/drivers/instance/spec/device-node.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
+import type { DeviceNode } from '@incus/drivers/instance/spec/made-source.js';
 import { bed, hostCommand, PREFIX, run, specOf, start, useBed, when } from '../fixtures/lxc-bed.js';
 
 // Whatever waits has a deadline of its own; this one is for a machine with other work to do.

@@ -6,8 +6,9 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { connect, createServer, type NetConnectOpts, type Server } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { InstanceHandle, InstanceSpec } from '@incus/drivers/instance/driver.js';
-import type { RelayedProxy } from '@incus/drivers/instance/proxies/proxy.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { RelayedProxy } from '@incus/drivers/instance/spec/proxy.js';
 import { isRunning } from '@incus/drivers/host/detached.js';
 import { bed, events, newDriver, run, specOf, start, stopOf, until, useBed, when } from '../fixtures/lxc-bed.js';
 
@@ -65,7 +66,7 @@ async function serveInside({ pid }: InstanceHandle): Promise<void> {
   await until('the servers inside', () => said.split('ready').length === 4);
 }
 
-const processesOf = (spec: InstanceSpec): string[] =>
+const processesOf = (spec: ContainerSpec): string[] =>
   readdirSync('/proc').filter((pid) => {
     try {
       return readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(`/${spec.key}/proxy.`);

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals';
 import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { hostFlags, requireSameCpu } from '@incus/drivers/instance/qemu/hardware/cpu-flags.js';
 import {
   presentTopology,
@@ -39,11 +39,11 @@ let started = 0;
 const hostOf = (architecture: string): QemuHost =>
   ({ ...TWO_SOCKETS, architecture, program: `qemu-system-${architecture}`, accelerator: 'tcg', memoryBytes: 4096 * MIB }) as QemuHost;
 const [X86, ARM] = [hostOf('x86_64'), hostOf('aarch64')];
-const specOf = ({ architecture }: QemuHost, config: object, more: object = {}): InstanceSpec =>
-  ({ id: 1, architecture, config: { 'limits.memory': '32MiB', ...config }, ...more }) as unknown as InstanceSpec;
+const specOf = ({ architecture }: QemuHost, config: object, more: object = {}): VmSpec =>
+  ({ id: 1, architecture, config: { 'limits.memory': '32MiB', ...config }, ...more }) as unknown as VmSpec;
 
 /** @param from The QEMU whose state it is to take. @param more Further options. */
-async function start(host: QemuHost, spec: InstanceSpec, from?: QmpClient, more: readonly string[] = []): Promise<QmpClient> {
+async function start(host: QemuHost, spec: VmSpec, from?: QmpClient, more: readonly string[] = []): Promise<QmpClient> {
   const saved = from === undefined ? undefined : TopologySchema.parse(await presentTopology(from));
   const memory = from === undefined ? { bootBytes: 32 * MIB, slots: { roomBytes: 512 * MIB, modules: [] } } : await presentMemory(from);
   const planned = await topologyOf(spec, host, saved, twoSocketTree);
@@ -70,7 +70,7 @@ async function start(host: QemuHost, spec: InstanceSpec, from?: QmpClient, more:
   return QmpClient.open(await connectToSocket(directory, socket));
 }
 
-async function migrate(host: QemuHost, spec: InstanceSpec, from: QmpClient): Promise<QmpClient> {
+async function migrate(host: QemuHost, spec: VmSpec, from: QmpClient): Promise<QmpClient> {
   const to = await start(host, spec, from);
   const uri = `unix:${join(directory, `state${started}`)}`;
   await to.run('migrate-incoming', { uri });

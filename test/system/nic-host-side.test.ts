@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { NicSpec } from '@incus/drivers/instance/driver.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { VmNics } from '@incus/drivers/instance/qemu/hotplug/vm-nics.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';

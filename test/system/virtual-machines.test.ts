@@ -23,10 +23,14 @@ import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
-import type { DiskSpec } from '@incus/drivers/instance/disk.js';
+import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import { duplexPair } from '@incus/drivers/sftp/duplex-pair.js';
-import type { ExecRequest, InstanceHandle, InstanceSpec, MountSpec, NicSpec, StopTarget } from '@incus/drivers/instance/driver.js';
-import type { ProxySpec } from '@incus/drivers/instance/proxies/proxy.js';
+import type { InstanceHandle, StopTarget } from '@incus/drivers/instance/driver.js';
+import type { ExecRequest } from '@incus/drivers/instance/sessions.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { VmNicSpec } from '@incus/drivers/instance/spec/nic.js';
+import type { ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import { StockAgents } from '@incus/drivers/instance/qemu/agent/stock-agents.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
@@ -51,7 +55,7 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
 (machinesAreUsable() ? describe : describe.skip)('virtual machines on QEMU', () => {
   let base: string;
   let driver: QemuDriver;
-  let spec: InstanceSpec;
+  let spec: VmSpec;
   let handle: InstanceHandle;
   const stops: StopTarget[] = [];
   const events = { stopped: (_instance: unknown, target: StopTarget) => void stops.push(target) };
@@ -90,7 +94,8 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     copyFileSync(machineFiles().disk, join(volumePath, 'root.img'));
     spec = {
       ...{ id: 7, uuid: '0d4b9b4e-0f44-4e3c-9d39-0e2b6a4e3a11', project: 'default', name: 'v1', key: 'v1', architecture: 'x86_64' },
-      ...{ privileged: false, idmap: [], volumePath, rootfsPath: '', rootReadonly: false, mounts: [], nics: [], proxies: [] },
+      type: 'virtual-machine',
+      ...{ volumePath, mounts: [], nics: [], proxies: [], usbs: [], pcis: [] },
       config: { 'security.secureboot': 'false', 'limits.memory': '320MiB', 'limits.memory.hotplug': '512MiB', 'limits.cpu': '2' },
       tpms: ['tpm'],
       disks: [
@@ -184,7 +189,7 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
   });
 
   test('disks, interfaces and folders come and go while the guest runs, and limits change', async () => {
-    const [root] = spec.disks ?? [];
+    const [root] = spec.disks;
     if (root === undefined) throw new Error('there is no root disk');
     const [path, folder] = [join(base, 'data.img'), join(base, 'shared')];
     writeFileSync(path, '');
@@ -192,27 +197,24 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     mkdirSync(folder);
     writeFileSync(join(folder, 'hello'), 'from the host');
     const disk = (device: string, bus: DiskSpec['bus']): DiskSpec => ({ ...root, device, bus, source: { path }, isOwn: false });
-    const nic: NicSpec = {
+    const nic: VmNicSpec = {
       ...{ device: 'lan', kind: 'p2p', name: 'eth0', hostName: 'vmtest0', hwaddr: '00:16:3e:00:00:01', parent: undefined, mtu: undefined },
       routes: [],
     };
-    const mount: MountSpec = {
+    const mount: ShareSpec = {
       ...{
         device: 'shared',
         source: folder,
         target: '/mnt',
         readonly: true,
         recursive: false,
-        isFile: false,
-        idmapped: false,
-        options: [],
         cache: 'none',
         threads: 2,
         owners: [{ kind: 'both', hostId: 0, containerId: 1000, count: 1 }],
       },
     };
     const alone = spec;
-    const change = async (parts: Partial<InstanceSpec>): Promise<void> => {
+    const change = async (parts: Partial<VmSpec>): Promise<void> => {
       const after = { ...alone, ...parts };
       await driver.update(spec, after);
       spec = after;
@@ -257,7 +259,7 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
   });
 
   test('new options of its root disk wait for the next start, and its memory is not saved until then', async () => {
-    const after = { ...spec, disks: (spec.disks ?? []).map((disk): DiskSpec => ({ ...disk, bus: 'virtio-blk' })) };
+    const after = { ...spec, disks: spec.disks.map((disk): DiskSpec => ({ ...disk, bus: 'virtio-blk' })) };
     await driver.update(spec, after);
     expect(await run('ls', '/sys/block')).toBe('sda');
     await expect(driver.saveState(after, join(base, 'state'), never, nothing)).rejects.toThrow('of the root disk. Restart the instance');
@@ -286,7 +288,7 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     await driver.saveState(spec, state, never, nothing);
     await ended();
     await driver.release(spec);
-    const changed = (config: InstanceSpec['config']): InstanceSpec => ({ ...spec, config: { ...spec.config, ...config } });
+    const changed = (config: VmSpec['config']): VmSpec => ({ ...spec, config: { ...spec.config, ...config } });
     await expect(driver.startFromState(changed({ 'security.secureboot': 'true' }), state, never)).rejects.toThrow('Undo the change');
     handle = await driver.startFromState(changed({ 'limits.memory': '320MiB' }), state, never);
     expect([await mark(), existsSync(state)]).toEqual(['two', false]);

@@ -6,7 +6,8 @@ import type { Clock } from '@incus/base/clock.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { syncEnvelope } from '@incus/api/values/envelope.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { canConnectGuests, type InstanceSpec } from '@incus/drivers/instance/driver.js';
+import { canConnectGuests } from '@incus/drivers/instance/capabilities/guest-connections.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { ClockOf } from '../clock.js';
 import { receiveJson, requireBody } from '../http/body.js';
 import { answerFor, errorBody } from '../http/fault.filter.js';
@@ -82,9 +83,10 @@ export class MachineApi {
     }
   }
 
-  private find(key: string): InstanceSpec | undefined {
+  private find(key: string): VmSpec | undefined {
     const record = this.recordOf(key);
-    return record === undefined ? undefined : this.specs.known(record);
+    const spec = record === undefined ? undefined : this.specs.known(record);
+    return spec?.type === 'virtual-machine' ? spec : undefined;
   }
 
   private admit(key: string, connection: Duplex): void {

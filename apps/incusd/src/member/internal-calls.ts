@@ -4,7 +4,7 @@ import type { StatusCode } from '@incus/api/values/envelope.js';
 import { configMap, devicesMap, integer, text } from '@incus/api/values/go-json.schema.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import type { HostCpu, RunningCpu } from '@incus/drivers/instance/cpu-features.js';
+import type { HostCpu, RunningCpu } from '@incus/drivers/instance/capabilities/cpu-features.js';
 import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
 

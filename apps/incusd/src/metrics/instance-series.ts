@@ -1,4 +1,4 @@
-import type { InstanceFigures, NetworkFigures } from '@incus/drivers/instance/driver.js';
+import type { InstanceFigures, NetworkFigures } from '@incus/drivers/instance/capabilities/measuring.js';
 import { heading, labelsText, labelText, type LongText, type SeriesType } from './exposition.js';
 
 /** A running instance and what was measured. */

@@ -1,4 +1,4 @@
-import type { InstanceType } from './driver.js';
+import type { InstanceType } from './spec/instance-spec.js';
 
 /** What distinguishes the types of instances, for code that otherwise treats them alike. */
 export interface InstanceTypeFacts {

@@ -5,7 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { allowedGroups, forbiddenVolatile } from '@incus/api/projects/project-restrictions.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import type { ProjectRecord } from '@incus/db/repositories/projects.repository.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 
 /** They identify an instance to its guest, and give it nothing else. */

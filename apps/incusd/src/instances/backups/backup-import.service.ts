@@ -18,7 +18,7 @@ import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/st
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { BackedUpVolume } from '@incus/drivers/documents/backup-index.js';
 import { type DescribedBackup, readBackupIndex } from '@incus/drivers/image/backup-unpack.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { Fill } from '@incus/drivers/storage/driver.js';

@@ -5,7 +5,7 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store, View } from '@incus/db/store/store.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { type BackupLayout, CONTAINER_LAYOUT, MACHINE_LAYOUT } from '@incus/drivers/image/backup-layout.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import { type BackupPlace, instancePlace } from '../../volumes/backups/backup-files.js';
 import { instanceOwner } from '../../volumes/owner-key.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceConsoleControl, InstanceConsolePost } from '@incus/api/instances/instance-console.js';
-import type { ConsoleSession } from '@incus/drivers/instance/driver.js';
+import type { ConsoleSession } from '@incus/drivers/instance/sessions.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { WebSocket } from 'ws';
 import type { Caller } from '../../access/caller.js';

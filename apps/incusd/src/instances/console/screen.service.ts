@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { type GraphicalConsole, hasScreen, type InstanceDriver } from '@incus/drivers/instance/driver.js';
+import type { InstanceDriver } from '@incus/drivers/instance/driver.js';
+import { type GraphicalConsole, hasScreen } from '@incus/drivers/instance/capabilities/graphical-console.js';
 import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { WebSocket } from 'ws';

@@ -1,7 +1,7 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { Fault, notImplemented } from '@incus/base/fault.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 
 /** What a snapshot from a backup or from another server becomes part of. */

@@ -3,10 +3,12 @@ import { invalid } from '@incus/base/fault.js';
 import { isFalse, isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import type { DiskSpec } from '@incus/drivers/instance/disk.js';
-import type { IdRange, InstanceSpec, MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
-import type { PciSpec, UsbSpec } from '@incus/drivers/instance/host-device.js';
-import type { ProxySpec } from '@incus/drivers/instance/proxies/proxy.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
+import type { ContainerSpec, InstanceSpec, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { MountSpec, ShareSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
+import type { InstanceRef } from '@incus/drivers/instance/driver.js';
+import type { ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 
@@ -14,7 +16,7 @@ import { DEFAULT_PROJECT } from '../../access/caller.js';
 export const instanceKey = (project: string, name: string): string => (project === DEFAULT_PROJECT ? name : `${project}_${name}`);
 
 /** How drivers know an instance of which nothing else matters. */
-export const driverRef = ({ id, project, name }: Pick<InstanceRecord, 'id' | 'project' | 'name'>): Pick<InstanceSpec, 'id' | 'key'> => ({
+export const driverRef = ({ id, project, name }: Pick<InstanceRecord, 'id' | 'project' | 'name'>): InstanceRef => ({
   id,
   key: instanceKey(project, name),
 });
@@ -99,15 +101,11 @@ export function missingVolatile(
   return missing;
 }
 
-export interface SpecParts {
+export interface SpecParts extends Partial<Pick<ContainerSpec, 'limited' | 'datasets'> & Pick<VmSpec, 'disks' | 'usbs' | 'pcis'>> {
   readonly volumePath: string;
   readonly idmap: readonly IdRange[];
-  readonly mounts: readonly MountSpec[];
-  readonly limited?: InstanceSpec['limited'];
-  readonly datasets?: readonly string[];
-  readonly disks?: readonly DiskSpec[];
-  readonly usbs?: readonly UsbSpec[];
-  readonly pcis?: readonly PciSpec[];
+  readonly mounts?: readonly MountSpec[];
+  readonly shares?: readonly ShareSpec[];
   readonly nics: readonly NicSpec[];
   readonly leaseEpoch?: string | undefined;
   readonly proxies: readonly ProxySpec[];
@@ -115,31 +113,24 @@ export interface SpecParts {
 
 /** What the driver gets. Pure: everything it needs to know has been looked up before. */
 export function buildSpec(instance: InstanceRecord, parts: SpecParts): InstanceSpec {
-  const { expandedConfig: config } = instance;
-  const tpms = devicesOfType(instance.expandedDevices, 'tpm').map(([device]) => device);
+  const { id, project, name, type, expandedConfig: config, expandedDevices: devices } = instance;
+  const { volumePath, idmap, nics, leaseEpoch, proxies } = parts;
+  const common = {
+    ...{ id, uuid: config['volatile.uuid'] ?? '', project, name, key: instanceKey(project, name) },
+    ...{ architecture: architectureOf(instance.architecture), volumePath, config, nics, leaseEpoch, proxies },
+  };
+  if (type === 'virtual-machine') {
+    const { disks = [], shares = [], usbs = [], pcis = [] } = parts;
+    return { ...common, type, disks, mounts: shares, usbs, pcis, tpms: devicesOfType(devices, 'tpm').map(([device]) => device) };
+  }
+  const { mounts = [], limited = [], datasets = [] } = parts;
+  const variables = Object.entries(config).filter(([key]) => key.startsWith('environment.'));
   return {
-    id: instance.id,
-    uuid: config['volatile.uuid'] ?? '',
-    project: instance.project,
-    name: instance.name,
-    key: instanceKey(instance.project, instance.name),
-    architecture: architectureOf(instance.architecture),
+    ...{ ...common, type, idmap, mounts, limited, datasets },
+    init: { environment: Object.fromEntries(variables.map(([key, value]) => [key.slice('environment.'.length), value])) },
     privileged: isPrivileged(config),
-    idmap: parts.idmap,
-    volumePath: parts.volumePath,
-    rootfsPath: join(parts.volumePath, 'rootfs'),
-    rootReadonly: isTrue(rootDisk(instance.expandedDevices)[1]['readonly']),
-    config,
-    mounts: parts.mounts,
-    ...(parts.limited === undefined ? {} : { limited: parts.limited }),
-    ...(parts.datasets === undefined ? {} : { datasets: parts.datasets }),
-    ...(parts.disks === undefined ? {} : { disks: parts.disks }),
-    nics: parts.nics,
-    ...(tpms.length === 0 ? {} : { tpms }),
-    ...(parts.usbs === undefined ? {} : { usbs: parts.usbs }),
-    ...(parts.pcis === undefined ? {} : { pcis: parts.pcis }),
-    leaseEpoch: parts.leaseEpoch,
-    proxies: parts.proxies,
+    rootfsPath: join(volumePath, 'rootfs'),
+    rootReadonly: isTrue(rootDisk(devices)[1]['readonly']),
   };
 }
 

@@ -11,7 +11,7 @@ import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { expand, findInstance, insertInstance, type NewInstance } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { ImageFiles } from '@incus/drivers/storage/driver.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';

@@ -3,7 +3,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceDebugRepairPost } from '@incus/api/instances/nvram.js';
 import { InstanceDebugRepairPostSchema } from '@incus/api/instances/nvram.schema.js';
 import { invalid } from '@incus/base/fault.js';
-import { canDumpMemory } from '@incus/drivers/instance/driver.js';
+import { canDumpMemory } from '@incus/drivers/instance/capabilities/memory-dump.js';
 import type { Caller } from '../../access/caller.js';
 import { raw, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, PathName, QueryOf } from '../../http/request.js';

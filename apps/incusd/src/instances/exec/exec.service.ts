@@ -4,7 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
-import type { ExecRequest, ExecSession } from '@incus/drivers/instance/driver.js';
+import type { ExecRequest, ExecSession } from '@incus/drivers/instance/sessions.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { WebSocket } from 'ws';
 import { type Caller, link } from '../../access/caller.js';

@@ -4,7 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { MemoryShortfall } from '@incus/drivers/instance/guest-reports.js';
-import { watchesGuests } from '@incus/drivers/instance/guest-watching.js';
+import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';

@@ -6,7 +6,7 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import { type Attachment, attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
-import { watchesGuests } from '@incus/drivers/instance/guest-watching.js';
+import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesIn, diskBytesOf, requireDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
 import { sizeOf } from '@incus/drivers/storage/volume-config.js';

@@ -5,7 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
-import { watchesGuests } from '@incus/drivers/instance/guest-watching.js';
+import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,8 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/templates.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { isPrivileged } from '../core/instance-spec.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 
@@ -16,7 +17,7 @@ export class InstanceTemplates {
       type: instance.type,
       architecture: spec.architecture,
       ephemeral: instance.ephemeral,
-      privileged: spec.privileged,
+      privileged: isPrivileged(instance.expandedConfig),
       config: instance.expandedConfig,
       devices: instance.expandedDevices,
     };

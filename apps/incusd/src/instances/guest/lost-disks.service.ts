@@ -3,7 +3,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { DeviceMatch, DiskLoss } from '@incus/drivers/instance/guest-reports.js';
 import { Log } from '../../log.js';
 import { requireKnownToMembers } from '../../member/newer-keys.js';
@@ -19,9 +19,9 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 /** Guests eject these after each use, and need them again at their next boot. */
 const GENERATED = ['agent:config', 'cloud-init:config'];
 
-const without = (spec: InstanceSpec, name: string): InstanceSpec => ({
+const without = (spec: VmSpec, name: string): VmSpec => ({
   ...spec,
-  disks: (spec.disks ?? []).filter(({ device }) => device !== name),
+  disks: spec.disks.filter(({ device }) => device !== name),
 });
 
 /**
@@ -80,7 +80,7 @@ export class LostDisksService {
     const spec = handle === undefined ? undefined : await runningSpec(this.runtime, this.specs, instance);
     if (spec !== undefined) this.runtime.setApplied(id, spec);
     await setDeviceOption(this.store, id, name, { attached: 'false' });
-    if (handle === undefined || spec === undefined) return;
+    if (handle === undefined || spec?.type !== 'virtual-machine') return;
     try {
       await this.runtime.driver(instance.type).update(spec, without(spec, name), handle);
     } catch (error) {
@@ -95,7 +95,7 @@ export class LostDisksService {
     const [instance, handle] = [this.current(id), this.runtime.handle(id)];
     if (instance === undefined || handle === undefined) return;
     const spec = await runningSpec(this.runtime, this.specs, instance);
-    if (spec.disks?.some(({ device }) => device === name) !== true) return;
+    if (spec.type !== 'virtual-machine' || !spec.disks.some(({ device }) => device === name)) return;
     const driver = this.runtime.driver(instance.type);
     // QEMU still has the file open.
     await driver.update(spec, without(spec, name), handle);

@@ -6,13 +6,9 @@ import { invalid, notImplemented } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import {
-  canKeepState,
-  type InstanceDriver,
-  type InstanceHandle,
-  type InstanceSpec,
-  type StateKeeping,
-} from '@incus/drivers/instance/driver.js';
+import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { runningSpec } from '../spec/running-spec.js';

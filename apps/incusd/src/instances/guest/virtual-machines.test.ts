@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Warning } from '@incus/api/server/warning.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../../test/fixtures/hardware.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
@@ -33,10 +33,10 @@ const shown = async (name: string): Promise<Instance> => (await slice.ok('GET', 
 const diskOf = (name: string): string => join(slice.dir, 'storage-pools', 'pool', 'virtual-machines', name, 'root.img');
 
 /** What the driver was given. */
-function specOf(name: string): InstanceSpec {
+function specOf(name: string): VmSpec {
   const driver = slice.get<InstanceDrivers>(InstanceDriversOf.token as never).get('virtual-machine') as FakeDriver;
   const spec = driver.specs.get(name);
-  if (spec === undefined) throw new Error(`${name} never started`);
+  if (spec?.type !== 'virtual-machine') throw new Error(`${name} never started`);
   return spec;
 }
 
@@ -99,7 +99,7 @@ describe('disks', () => {
       missing: { type: 'disk', source: '/nowhere.iso', required: 'false' },
     };
     expect(await create('d1', { devices, start: true })).toBe('');
-    const { disks = [], mounts } = specOf('d1');
+    const { disks, mounts } = specOf('d1');
     expect(disks[0]).toEqual({
       ...{ device: 'root', source: { path: diskOf('d1') }, isOwn: true, kind: 'disk', readonly: false },
       ...{ bus: 'nvme', cache: 'unsafe', bootPriority: 1 },

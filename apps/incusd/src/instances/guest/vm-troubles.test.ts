@@ -7,13 +7,15 @@ import type { Warning } from '@incus/api/server/warning.js';
 import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
-import type { GuestWatching } from '@incus/drivers/instance/guest-watching.js';
+import type { GuestWatching } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { GuestProblems } from './guest-problems.js';
 import { InstanceRecovery } from '../startup/instance-recovery.js';
 import { LostDisksService } from './lost-disks.service.js';
+import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 
 /** VMs whose storage is full, whose sizes cannot work, and whose guests give up disks. */
 
@@ -54,7 +56,8 @@ const sizes = async (name: string): Promise<unknown> => [
   (await shown(name)).expanded_devices?.['root']?.['size'],
   statSync(rootFile(name)).size / MIB,
 ];
-const disksOf = (name: string): string[] => (driver.specs.get(name)?.disks ?? []).map(({ device }) => device);
+const disksIn = (spec: InstanceSpec | undefined): readonly DiskSpec[] => (spec?.type === 'virtual-machine' ? spec.disks : []);
+const disksOf = (name: string): string[] => disksIn(driver.specs.get(name)).map(({ device }) => device);
 const untilWarning = (text: string, status: string): Promise<unknown> =>
   until(
     async () =>
@@ -184,7 +187,7 @@ describe('disks of the host', () => {
   test('an ejected CD-ROM of a profile is detached for this VM only, also across a restart', async () => {
     await slice.ok('POST', '/1.0/profiles', { name: 'setup', devices: { cd: file('SETUP.ISO', 'x') } });
     await launch('installer', { profiles: ['default', 'setup'], devices: { seed: { type: 'disk', source: 'cloud-init:config' } } });
-    expect(driver.specs.get('installer')?.disks).toContainEqual(expect.objectContaining({ device: 'cd', kind: 'cdrom' }));
+    expect(disksIn(driver.specs.get('installer'))).toContainEqual(expect.objectContaining({ device: 'cd', kind: 'cdrom' }));
     jest.spyOn(driver, 'requestShutdown').mockImplementation(async ({ id, key }) => {
       for (const name of ['cd', 'seed']) slice.get(LostDisksService).follow(id, 'ejected', (device) => device === name);
       driver.end(key);
@@ -200,7 +203,7 @@ describe('disks of the host', () => {
     const updated = jest.spyOn(driver, 'update');
     slice.get(LostDisksService).follow(idOf('late'), 'released', (device) => device === 'data');
     await untilWarning('released disk "data"', 'new');
-    expect(updated.mock.calls.map(([, after]) => after.disks?.length)).toEqual([1, 2]);
+    expect(updated.mock.calls.map(([, after]) => disksIn(after).length)).toEqual([1, 2]);
   });
 
   test('a qcow2 file is refused whatever its name, unless it is detached', async () => {

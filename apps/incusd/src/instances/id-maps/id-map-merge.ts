@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import type { RawIdmapEntry } from '@incus/api/values/raw-idmap.js';
-import type { IdRange } from '@incus/drivers/instance/driver.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 
 interface Span {
   readonly containerId: number;

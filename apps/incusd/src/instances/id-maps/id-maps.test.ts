@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import type { IdRange } from '@incus/drivers/instance/driver.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
@@ -18,8 +18,10 @@ const change = (name: string, action: string): Promise<void> =>
   done(slice.ask('PUT', `/1.0/instances/${name}/state`, { action, force: true }));
 const configure = (name: string, config: object): Promise<unknown> => slice.ok('PATCH', `/1.0/instances/${name}`, { config });
 /** The map it runs with. */
-const mapOf = (name: string): readonly IdRange[] =>
-  (slice.get(InstanceRuntime).driver('container') as FakeDriver).specs.get(name)?.idmap ?? [];
+const mapOf = (name: string): readonly IdRange[] => {
+  const spec = (slice.get(InstanceRuntime).driver('container') as FakeDriver).specs.get(name);
+  return spec?.type === 'container' ? spec.idmap : [];
+};
 const ISOLATED = { 'security.idmap.isolated': 'true' };
 
 test('isolated instances that start at once have different ids; those of a deleted one are given again', async () => {

@@ -1,4 +1,4 @@
-import type { IdRange } from '@incus/drivers/instance/driver.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 
 /** Host ids in a row. */
 export interface IdSpan {

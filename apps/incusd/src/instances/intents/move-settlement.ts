@@ -4,7 +4,7 @@ import type { LocalStore, NotedIntent, VolumeIntentKind } from '@incus/db/local/
 import { callOffMove, isVolumeOf } from '@incus/db/repositories/instance-moves.repository.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { canMoveLive } from '@incus/drivers/instance/driver.js';
+import { canMoveLive } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { pino } from 'pino';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { StartingVm, StartStage } from '@incus/drivers/instance/start-stages.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { StartScriptlet } from './start-scriptlet.js';

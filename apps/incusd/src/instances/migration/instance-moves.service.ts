@@ -11,7 +11,7 @@ import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db
 import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { Caller } from '../../access/caller.js';
 import type { MemberRequest } from '../../member/member-client.js';

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { Fault, notFound } from '@incus/base/fault.js';
-import type { LiveConnect, LiveConnection } from '@incus/drivers/instance/driver.js';
+import type { LiveConnect, LiveConnection } from '@incus/drivers/instance/capabilities/live-migration.js';
 
 interface Meeting {
   readonly arrived: Map<string, LiveConnection>;

@@ -7,15 +7,9 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import {
-  canMoveLive,
-  type InstanceDriver,
-  type InstanceHandle,
-  type InstanceSpec,
-  type LiveConnect,
-  type LiveMoving,
-  type LiveOrder,
-} from '@incus/drivers/instance/driver.js';
+import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { canMoveLive, type LiveConnect, type LiveMoving, type LiveOrder } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';

@@ -5,7 +5,7 @@ import { getInstance, type InstanceRecord } from '@incus/db/repositories/instanc
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import { type Attachment, attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
-import { hasNbd, type NbdAccess } from '@incus/drivers/instance/nbd.js';
+import { hasNbd, type NbdAccess } from '@incus/drivers/instance/capabilities/nbd.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
 import type { Caller } from '../../access/caller.js';
 import { findVolume } from '../../storage/custom-volumes.js';

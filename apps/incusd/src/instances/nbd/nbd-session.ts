@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { type Fault, invalid } from '@incus/base/fault.js';
-import type { NbdServer } from '@incus/drivers/instance/nbd.js';
+import type { NbdServer } from '@incus/drivers/instance/capabilities/nbd.js';
 import type { NbdLock } from '../../volumes/nbd-lock.js';
 
 export const noSession = (): Fault => invalid('No NBD session is currently active');

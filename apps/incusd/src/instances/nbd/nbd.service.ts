@@ -5,7 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault, invalid, notImplemented } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
-import type { NbdExport, NbdServer } from '@incus/drivers/instance/nbd.js';
+import type { NbdExport, NbdServer } from '@incus/drivers/instance/capabilities/nbd.js';
 import type { Caller } from '../../access/caller.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';

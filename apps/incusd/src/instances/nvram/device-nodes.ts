@@ -1,7 +1,7 @@
 /** The kinds of device path nodes that QEMU's hardware has (UEFI specification, chapter 10), with the text that Incus gives them. */
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import { guidBytes, readGuid } from '@incus/drivers/instance/nvram.js';
+import { guidBytes, readGuid } from '@incus/drivers/instance/capabilities/nvram.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { bytesFrom, type Codec, hexNumber, uintBytes } from './binary.js';
 

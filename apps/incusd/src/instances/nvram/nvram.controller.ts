@@ -6,7 +6,7 @@ import type { InstanceNVRAMPatch } from '@incus/api/instances/nvram.js';
 import { InstanceNVRAMPatchSchema, InstanceNVRAMVariablePutSchema } from '@incus/api/instances/nvram.schema.js';
 import { requireGuid } from '@incus/api/instances/uefi-guids.js';
 import { notFound } from '@incus/base/fault.js';
-import { type UefiVariable, variableKey } from '@incus/drivers/instance/nvram.js';
+import { type UefiVariable, variableKey } from '@incus/drivers/instance/capabilities/nvram.js';
 import { type Caller, link } from '../../access/caller.js';
 import { readAll, readJson } from '../../http/body.js';
 import { checkIfMatch, created, raw, type Reply, sync } from '../../http/reply.js';

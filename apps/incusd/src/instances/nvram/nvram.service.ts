@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { hasNvram, type Nvram, type UefiVariable, variableKey } from '@incus/drivers/instance/nvram.js';
+import { hasNvram, type Nvram, type UefiVariable, variableKey } from '@incus/drivers/instance/capabilities/nvram.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { quote } from '@incus/api/values/go-text.js';
 import { DEFAULT_ATTRIBUTES, type InstanceNVRAMVariable, type InstanceNVRAMVariablePut } from '@incus/api/instances/nvram.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
-import type { UefiVariable } from '@incus/drivers/instance/nvram.js';
+import type { UefiVariable } from '@incus/drivers/instance/capabilities/nvram.js';
 import { decodeExactly, uintBytes } from './binary.js';
 import { formatOf } from './variable-formats.js';
 

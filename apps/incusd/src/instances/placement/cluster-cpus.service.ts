@@ -14,8 +14,8 @@ import {
   type HostCpu,
   missingFlags,
   type RunningCpu,
-} from '@incus/drivers/instance/cpu-features.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+} from '@incus/drivers/instance/capabilities/cpu-features.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { Log } from '../../log.js';
 import type { CpuReport } from '../../member/internal-calls.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
@@ -69,8 +69,8 @@ export class ClusterCpus {
 
   /** For a start. Only a VM with `migration.stateful` in a cluster gets a model other than its host's. */
   async withModel(instance: InstanceRecord, spec: InstanceSpec): Promise<InstanceSpec> {
-    const { type, config, expandedConfig } = instance;
-    if (type !== 'virtual-machine' || !this.thisMember.isClustered || !isTrue(expandedConfig['migration.stateful'])) return spec;
+    const { config, expandedConfig } = instance;
+    if (spec.type !== 'virtual-machine' || !this.thisMember.isClustered || !isTrue(expandedConfig['migration.stateful'])) return spec;
     const group = this.store.readNow((view) => findClusterGroup(view, config[GROUP_KEY] ?? '') ?? findClusterGroup(view, 'default'));
     const keys = cpuKeys(spec.architecture);
     const [baseline, flags] = [group?.config[keys.baseline], cpuFlagsIn(group?.config[keys.flags])];

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { insertJoiningNode, type NodeRecord, nodesNow, setNodeState } from '@incus/db/repositories/nodes.repository.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { ownVersion } from '../../cluster/members/own-version.js';
 import type { CpuReport } from '../../member/internal-calls.js';
@@ -42,9 +42,10 @@ beforeEach(() => {
   cpus = new ClusterCpus(slice.store, peers as never, slice.get(ThisMemberOf.token as never), runtime as never, {} as never, log as never);
 });
 
-async function model(config: Record<string, string> = {}, architecture = 'x86_64'): Promise<InstanceSpec['cpuModel']> {
+async function model(config: Record<string, string> = {}, architecture = 'x86_64'): Promise<VmSpec['cpuModel']> {
   const instance = { type: 'virtual-machine', config, expandedConfig: { 'migration.stateful': 'true', ...config } };
-  return (await cpus.withModel(instance as unknown as InstanceRecord, { architecture } as InstanceSpec)).cpuModel;
+  const spec = { type: 'virtual-machine', architecture } as VmSpec;
+  return ((await cpus.withModel(instance as unknown as InstanceRecord, spec)) as VmSpec).cpuModel;
 }
 
 test('a movable VM boots with the model of its group, or else with the flags that all members have', async () => {

@@ -18,7 +18,7 @@ import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositor
 import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { mountPointsBelow } from '@incus/drivers/host/mount.js';
-import type { InstanceType } from '@incus/drivers/instance/driver.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { VolumeRef } from '@incus/drivers/storage/driver.js';
 import { checkLayout } from '@incus/drivers/storage/layout-check.js';

@@ -2,7 +2,10 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
-import type { IdRange, InstanceSpec, MountSpec, NicSpec } from '@incus/drivers/instance/driver.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
+import type { ContainerSpec, InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { Settings } from '../../config/settings.js';
@@ -101,7 +104,7 @@ export class SpecBuilder {
     instance: InstanceRecord,
     idmap: readonly IdRange[],
     volumePath: string,
-  ): Promise<Pick<InstanceSpec, 'mounts' | 'limited' | 'datasets'>> {
+  ): Promise<Pick<ContainerSpec, 'mounts' | 'limited' | 'datasets'>> {
     const mounts: MountSpec[] = [
       ...(hasGuestApi(instance.expandedConfig) ? [guestApiMount(this.settings.paths.guestApi)] : []),
       ...(await this.host.nodes(instance, idmap)),
@@ -117,11 +120,7 @@ export class SpecBuilder {
     const datasets = await this.datasets(instance);
     if (datasets.length > 0 && idmap.length === 0) throw invalid('Volumes with zfs.delegate need an unprivileged container');
     if (datasets.length > 0 && !mounts.some(({ target }) => target === ZFS_CONTROL.target)) mounts.push(ZFS_CONTROL);
-    return {
-      mounts,
-      ...(limited.some(isLimited) ? { limited: limited.filter(isLimited) } : {}),
-      ...(datasets.length > 0 ? { datasets } : {}),
-    };
+    return { mounts, limited: limited.filter(isLimited), datasets };
   }
 
   /** The delegated volumes that a container may write to as a whole. */

@@ -24,7 +24,7 @@ import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository
 import { getProfileDefinition } from '@incus/db/repositories/profiles.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { NO_NIC_RULES } from '@incus/drivers/network/firewall/nic-filter.js';
 import type { Caller } from '../../access/caller.js';
@@ -376,7 +376,10 @@ function existing(view: View, id: number): InstanceRecord {
 }
 
 /** A container that an earlier daemon started: the rules of its interfaces are not known, and so set or removed anew. */
-const asFound = (spec: InstanceSpec): InstanceSpec => ({ ...spec, nics: spec.nics.map((nic) => ({ ...nic, rules: NO_NIC_RULES })) });
+const asFound = <Spec extends InstanceSpec>(spec: Spec): Spec => ({
+  ...spec,
+  nics: spec.nics.map((nic) => ({ ...nic, rules: NO_NIC_RULES })),
+});
 
 /** Clients send back what they were shown: volatile keys they leave out are kept, as the daemon needs them. */
 function keepVolatile(current: InstanceRecord, put: InstancePut): Record<string, string> {

@@ -4,12 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Fault } from '@incus/base/fault.js';
-import type { ExecRequest, InstanceSpec } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
+import type { ExecRequest } from '../sessions.js';
 import { SftpClient } from '../../sftp/sftp-client.js';
 import { FakeDriver } from './fake.driver.js';
 
 const spec = (name: string): InstanceSpec => ({
   ...{ id: 1, uuid: '', project: 'default', name, key: name, architecture: 'x86_64', privileged: false, idmap: [] },
+  type: 'container',
+  ...{ init: { environment: {} }, limited: [], datasets: [] },
   ...{ volumePath: '/v', rootfsPath: '/v/rootfs', rootReadonly: false, config: {}, mounts: [], nics: [], proxies: [] },
 });
 const request = (...command: string[]): ExecRequest => ({

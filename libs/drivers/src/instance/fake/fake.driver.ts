@@ -2,33 +2,16 @@ import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { PassThrough, type Duplex } from 'node:stream';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import type {
-  ConsoleSession,
-  DriverEvents,
-  DriverProbe,
-  ExecRequest,
-  ExecSession,
-  Guest,
-  GuestConnecting,
-  GuestEvent,
-  GuestRecognizing,
-  GuestServing,
-  InstanceDriver,
-  InstanceFigures,
-  InstanceHandle,
-  InstanceSpec,
-  InstanceType,
-  MeasuredInstance,
-  Measuring,
-  StopTarget,
-} from '../driver.js';
+import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
+import type { Guest, GuestConnecting, GuestEvent, GuestRecognizing, GuestServing } from '../capabilities/guest-connections.js';
+import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
+import type { InstanceSpec, InstanceType } from '../spec/instance-spec.js';
 import { duplexPair } from '../../sftp/duplex-pair.js';
 import { runCommand } from './fake-commands.js';
 import { MemoryTree } from '../../sftp/memory-tree.js';
 import { MemorySftpServer } from '../../sftp/sftp-server.js';
 import { StandIns } from './stand-ins.js';
-
-type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** A method that a test can make fail or take long. */
 export type FakeStep =
@@ -175,7 +158,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     return { pid: this.lastPid };
   }
 
-  async recover({ id, key }: Ref): Promise<InstanceHandle | undefined> {
+  async recover({ id, key }: InstanceRef): Promise<InstanceHandle | undefined> {
     await this.step('recover');
     if (!this.running.has(key) && (await this.standIns?.find(key)) === true) {
       this.lastPid += 1;
@@ -202,13 +185,13 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     this.end(key);
   }
 
-  async release({ key }: Ref): Promise<void> {
+  async release({ key }: InstanceRef): Promise<void> {
     await this.step('release');
     if (this.running.has(key)) throw new Fault('internal', 'The instance is still running');
     this.standIns?.forget(key);
   }
 
-  async forget(ref: Ref): Promise<void> {
+  async forget(ref: InstanceRef): Promise<void> {
     await this.release(ref);
     for (const kept of [this.trees, this.consoles, this.specs, this.lastFailures]) kept.delete(ref.key);
   }
@@ -225,7 +208,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     this.save();
   }
 
-  async isFrozen({ key }: Ref): Promise<boolean> {
+  async isFrozen({ key }: InstanceRef): Promise<boolean> {
     return this.running.get(key)?.frozen ?? false;
   }
 
@@ -361,11 +344,11 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     return new Map();
   }
 
-  async lastFailure({ key }: Ref): Promise<string> {
+  async lastFailure({ key }: InstanceRef): Promise<string> {
     return this.lastFailures.get(key) ?? '';
   }
 
-  private require({ key }: Pick<Ref, 'key'>): FakeInstance {
+  private require({ key }: Pick<InstanceRef, 'key'>): FakeInstance {
     const instance = this.running.get(key);
     if (instance === undefined) throw invalid('Instance is not running');
     return instance;

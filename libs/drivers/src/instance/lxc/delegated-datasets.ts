@@ -6,7 +6,7 @@ import { runOk } from '../../host/process.js';
  * Attaches exactly these ZFS datasets to the user namespace of a running container.
  * @param file Lists the attached ones, since the configuration of their volumes may have changed.
  */
-export async function delegateDatasets(file: string, pid: number, wanted: readonly string[] = []): Promise<void> {
+export async function delegateDatasets(file: string, pid: number, wanted: readonly string[]): Promise<void> {
   const attached = new Set(existsSync(file) ? (await readFile(file, 'utf8')).split('\n').filter((name) => name !== '') : []);
   for (const dataset of new Set([...attached, ...wanted])) {
     if (attached.has(dataset) === wanted.includes(dataset)) continue;

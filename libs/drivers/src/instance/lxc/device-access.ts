@@ -2,7 +2,8 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
 import { ifPresent } from '../../host/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
-import type { InstanceSpec, MountSpec } from '../driver.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
+import type { MountSpec } from '../spec/mount.js';
 import { parseRawLxc } from './lxc-config.js';
 
 /** Their minor numbers are unrelated devices: `mem` and `misc`. */
@@ -18,7 +19,7 @@ export async function mountedDeviceRules({
   privileged,
   mounts,
   config,
-}: Pick<InstanceSpec, 'privileged' | 'mounts' | 'config'>): Promise<string[]> {
+}: Pick<ContainerSpec, 'privileged' | 'mounts' | 'config'>): Promise<string[]> {
   if (privileged) return [];
   const raw = parseRawLxc(config['raw.lxc'] ?? '').flatMap(([key, value]) => (key === 'lxc.mount.entry' ? value.split(/\s/, 1) : []));
   const rules = new Set<string>();

@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import { disksOf } from '../../host/backing-disks.js';
-import type { DiskLimits } from '../disk.js';
-import type { InstanceSpec } from '../driver.js';
+import type { DiskLimits } from '../spec/disk.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { CgroupSetting, LimitHost } from './lxc-limits.js';
 
 /** What a container may transfer from and to each disk of the host, by its number. */
@@ -16,7 +16,7 @@ const KINDS = [
 ] as const;
 
 /** Devices on one disk of the host share it: the mean of their limits holds for all, as in Incus. */
-export async function diskThrottles({ limited = [] }: Pick<InstanceSpec, 'limited'>): Promise<DiskThrottles> {
+export async function diskThrottles({ limited }: Pick<ContainerSpec, 'limited'>): Promise<DiskThrottles> {
   const byDisk = new Map<string, DiskLimits[]>();
   for (const { path, limits } of limited) for (const disk of await disksOf(path)) byDisk.set(disk, [...(byDisk.get(disk) ?? []), limits]);
   return new Map([...byDisk].map(([disk, limits]) => [disk, meanOf(limits)]));

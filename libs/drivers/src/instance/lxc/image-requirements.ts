@@ -1,11 +1,11 @@
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
-import type { InstanceSpec } from '../driver.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
 
 /** What the image says that its containers need, kept in `image.requirements.*`. @throws Fault `invalid` when this one has it not */
 export function checkImageRequirements(
-  { config, privileged }: Pick<InstanceSpec, 'config' | 'privileged'>,
+  { config, privileged }: Pick<ContainerSpec, 'config' | 'privileged'>,
   kind: CgroupLayout['kind'],
 ): void {
   if (isFalse(config['image.requirements.privileged']) && privileged)

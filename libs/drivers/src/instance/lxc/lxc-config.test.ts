@@ -1,5 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import type { InstanceSpec, MountSpec, NicSpec } from '../driver.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
+import type { MountSpec } from '../spec/mount.js';
+import type { NicSpec } from '../spec/nic.js';
 import {
   ALLOWED_DEVICES,
   mountEntry,
@@ -10,7 +12,8 @@ import {
   type LxcHost,
 } from './lxc-config.js';
 
-const spec: InstanceSpec = {
+const spec: ContainerSpec = {
+  type: 'container',
   id: 7,
   uuid: 'u',
   project: 'default',
@@ -26,6 +29,9 @@ const spec: InstanceSpec = {
   mounts: [],
   nics: [],
   proxies: [],
+  init: { environment: {} },
+  limited: [],
+  datasets: [],
 };
 const nic: NicSpec = {
   ...{ device: 'eth0', kind: 'bridged', name: 'eth0', hostName: 'veth1', hwaddr: '00:16:3e:00:00:01', parent: 'br0' },
@@ -53,7 +59,7 @@ const files = {
   seccompProfile: '/run/incus/c1/seccomp',
 };
 
-function render(changes: Partial<InstanceSpec> = {}, input: Partial<LxcConfigInput> = {}): string[] {
+function render(changes: Partial<ContainerSpec> = {}, input: Partial<LxcConfigInput> = {}): string[] {
   return renderLxcConfig({ spec: { ...spec, ...changes }, host, files, limits: [], cpuset: undefined, ...input })
     .trimEnd()
     .split('\n');
@@ -120,12 +126,16 @@ describe('what single settings add', () => {
   });
 
   test('a line break in a key or a value is refused', () => {
-    for (const [key, value] of Object.entries({ 'linux.sysctl.a\nlxc.hook.stop': 'b', 'environment.A': 'b\nlxc.hook.stop = c' }))
-      expect(() => render({ config: { [key]: value } })).toThrow("control characters aren't allowed");
+    for (const changes of [{ config: { 'linux.sysctl.a\nlxc.hook.stop': 'b' } }, { init: { environment: { A: 'b\nlxc.hook.stop = c' } } }])
+      expect(() => render(changes)).toThrow("control characters aren't allowed");
+  });
+
+  test('each environment variable of init gets a line', () => {
+    const lines = render({ init: { environment: { B: 'x y', A: '1' } } });
+    expect(lines).toEqual(expect.arrayContaining(['lxc.environment = A=1', 'lxc.environment = B=x y']));
   });
 
   test.each([
-    [{ 'environment.B': 'x y', 'environment.A': '1' }, ['lxc.environment = A=1', 'lxc.environment = B=x y']],
     [{ 'limits.kernel.nofile': '1024:2048' }, ['lxc.prlimit.nofile = 1024:2048']],
     [{ 'linux.sysctl.net.ipv4.ip_forward': '1' }, ['lxc.sysctl.net.ipv4.ip_forward = 1']],
     [{ 'security.nesting': 'true' }, ['lxc.mount.entry = proc dev/.lxc/proc proc create=dir,optional 0 0']],
@@ -188,7 +198,7 @@ describe('mounts', () => {
 
 describe('what must not get in', () => {
   test.each([
-    [{ config: { 'environment.A': 'x\nlxc.hook.start-host = /bin/evil' } }],
+    [{ init: { environment: { A: 'x\nlxc.hook.start-host = /bin/evil' } } }],
     [{ config: { 'linux.sysctl.a': '1\rb' } }],
     [{ nics: [{ ...nic, name: 'eth0\nlxc.x = y' }] }],
     [{ rootfsPath: '/x\n' }],

@@ -1,10 +1,13 @@
 import { invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
+import type { ContainerSpec, InitSpec } from '../spec/instance-spec.js';
 import { rawRules } from '../../host/apparmor.js';
-import type { CgroupLayout } from '../../host/cgroup.js';
-import type { IdRange, InstanceSpec, MountSpec, NicSpec, RoutedAddresses } from '../driver.js';
-import type { CgroupSetting } from './lxc-limits.js';
 import { single } from '../nics/routed-addresses.js';
+import type { IdRange } from '../spec/id-range.js';
+import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
+import type { MountSpec } from '../spec/mount.js';
+import type { CgroupLayout } from '../../host/cgroup.js';
+import type { CgroupSetting } from './lxc-limits.js';
 
 /** What the configuration depends on besides the instance: looked up once, passed in, so that rendering is pure. */
 export interface LxcHost {
@@ -36,7 +39,7 @@ export interface LxcFiles {
 }
 
 export interface LxcConfigInput {
-  readonly spec: InstanceSpec;
+  readonly spec: ContainerSpec;
   readonly host: LxcHost;
   readonly files: LxcFiles;
   readonly limits: readonly CgroupSetting[];
@@ -89,7 +92,7 @@ export function renderLxcConfig(input: LxcConfigInput): string {
     ...securityLines(spec, host, files),
     ...deviceLines(input),
     ...idmapLines(spec.idmap),
-    ...environmentLines(spec),
+    ...initLines(spec.init),
     ...limitLines(input),
     ...rootLines(spec),
     ...spec.mounts.flatMap((mount): Line[] => (mount.shadowed === true ? [] : [['lxc.mount.entry', mountEntry(mount)]])),
@@ -117,7 +120,7 @@ function logLines(files: LxcFiles): Line[] {
   ];
 }
 
-function baseLines(spec: InstanceSpec, host: LxcHost): Line[] {
+function baseLines(spec: ContainerSpec, host: LxcHost): Line[] {
   const lines: Line[] = [
     ['lxc.mount.auto', autoMounts(spec.privileged, host)],
     ['lxc.autodev', '1'],
@@ -147,7 +150,7 @@ function autoMounts(privileged: boolean, host: LxcHost): string {
   return `${kernel} ${host.cgroups.kind === 'unified' ? 'cgroup:rw:force' : 'cgroup:mixed'}`;
 }
 
-function hookLines(spec: InstanceSpec, files: LxcFiles): Line[] {
+function hookLines(spec: ContainerSpec, files: LxcFiles): Line[] {
   const call = `${shellWord(files.sidecarPath)} hook ${shellWord(files.runDir)} ${shellWord(spec.key)}`;
   return [
     ['lxc.hook.version', '1'],
@@ -159,7 +162,7 @@ function hookLines(spec: InstanceSpec, files: LxcFiles): Line[] {
 /** LXC gives hooks to a shell. */
 const shellWord = (text: string): string => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
-function securityLines(spec: InstanceSpec, host: LxcHost, files: LxcFiles): Line[] {
+function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Line[] {
   const lines: Line[] = [];
   // What a container with the host's own user ids must not do to the host.
   if (spec.privileged) lines.push(['lxc.cap.drop', 'sys_time sys_module sys_rawio mac_admin mac_override']);
@@ -199,8 +202,8 @@ function idmapLines(ranges: readonly IdRange[]): Line[] {
   });
 }
 
-function environmentLines(spec: InstanceSpec): Line[] {
-  return sortedWithPrefix(spec.config, 'environment.').map(([key, value]): Line => ['lxc.environment', `${key}=${value}`]);
+function initLines({ environment }: InitSpec): Line[] {
+  return sortedWithPrefix(environment, '').map(([key, value]): Line => ['lxc.environment', `${key}=${value}`]);
 }
 
 function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
@@ -211,7 +214,7 @@ function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
   return lines;
 }
 
-function rootLines(spec: InstanceSpec): Line[] {
+function rootLines(spec: ContainerSpec): Line[] {
   const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged ? [] : ['idmap=container'])];
   const lines: Line[] = [['lxc.rootfs.path', `dir:${spec.rootfsPath}`]];
   if (options.length > 0) lines.push(['lxc.rootfs.options', options.join(',')]);

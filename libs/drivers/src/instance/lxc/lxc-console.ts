@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream';
 import { startControlled } from '../../host/process.js';
-import type { ConsoleSession } from '../driver.js';
+import type { ConsoleSession } from '../sessions.js';
 import type { LxcPaths } from './lxc-start.js';
 
 export async function attachConsole(

@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import { startControlled, type ControlledProcess } from '../../host/process.js';
 import type { ProcessIdentity } from '../../host/detached.js';
-import type { ExecRequest, ExecSession } from '../driver.js';
+import type { ExecRequest, ExecSession } from '../sessions.js';
 import { personalityName } from './lxc-config.js';
 
 export interface ExecPlace {

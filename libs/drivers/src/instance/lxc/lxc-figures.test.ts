@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import type { MeasuredInstance } from '../driver.js';
+import type { MeasuredInstance } from '../capabilities/measuring.js';
 import { figuresOf, filesystemsOf, readHostFigures } from './lxc-figures.js';
 
 const host = {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { isRunning, type ProcessIdentity } from '../../host/detached.js';
 import { peerProcess, pidNamespaceOf } from '../../host/pid-namespaces.js';
-import type { Guest } from '../driver.js';
+import type { Guest } from '../capabilities/guest-connections.js';
 import type { RunningContainer } from './running-container.js';
 
 /** Pid namespace of a container's init process; empty when that has ended. */

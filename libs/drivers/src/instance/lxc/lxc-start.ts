@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
-import type { InstanceSpec } from '../driver.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
 import { startCommands } from '../nics/host-interface.js';
 import { requireLease } from '../lease/member-lease.js';
 import { renderLxcConfig, type LxcFiles } from './lxc-config.js';
@@ -68,7 +68,7 @@ const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter c
  * Writes what a start needs and starts the container. Returns when its init process runs.
  * @throws Fault `internal` with LXC's reason. The caller cleans up.
  */
-export async function startContainer(paths: LxcPaths, facts: HostFacts, spec: InstanceSpec, cpuset: string | undefined): Promise<void> {
+export async function startContainer(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec, cpuset: string | undefined): Promise<void> {
   for (let tries = 1; ; tries++) {
     const failure = await tryToStart(paths, facts, spec, cpuset);
     if (failure === undefined) return;
@@ -88,7 +88,7 @@ interface FailedStart {
 async function tryToStart(
   paths: LxcPaths,
   facts: HostFacts,
-  spec: InstanceSpec,
+  spec: ContainerSpec,
   cpuset: string | undefined,
 ): Promise<FailedStart | undefined> {
   if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
@@ -114,7 +114,7 @@ export async function startErrors(files: Pick<InstanceFiles, 'logFile' | 'startL
   return errors.length > 0 ? errors : toolErrorsIn(await readLog(files.startLog));
 }
 
-async function prepareFiles(paths: LxcPaths, spec: InstanceSpec): Promise<InstanceFiles> {
+async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<InstanceFiles> {
   const files = filesOf(paths, spec.key);
   const logs = join(paths.logDir, spec.key);
   await Promise.all([

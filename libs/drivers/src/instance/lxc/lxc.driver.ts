@@ -27,24 +27,13 @@ import { cpusOfNodes } from '../../host/numa-nodes.js';
 import { run, runOk } from '../../host/process.js';
 import { removeSmallFolder } from '../../host/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
-import { mountChanges, nicChanges } from '../device-changes.js';
-import type {
-  ConsoleSession,
-  DriverEvents,
-  DriverProbe,
-  ExecRequest,
-  ExecSession,
-  Guest,
-  GuestRecognizing,
-  InstanceDriver,
-  InstanceFigures,
-  InstanceHandle,
-  InstanceSpec,
-  MeasuredInstance,
-  Measuring,
-  RawConfigChecking,
-  StopTarget,
-} from '../driver.js';
+import { mountChanges, nicChanges } from '../spec/device-changes.js';
+import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
+import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
+import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { RawConfigChecking } from '../capabilities/raw-config.js';
+import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { haltSignal } from './halt-signal.js';
 import { HookSocket } from './hook-socket.js';
@@ -75,8 +64,6 @@ import { readRunRecord, type RunRecord } from '../run-record.js';
 import type { Helper, RunningContainer } from './running-container.js';
 import { SidecarAgent } from './sidecar-agent.js';
 
-type Ref = Pick<InstanceSpec, 'id' | 'key'>;
-
 /** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
 const KILL_WAIT_MS = 30_000;
 
@@ -95,7 +82,7 @@ const GROUPS_POLL_MS = 5;
  * 2. The end of a container is the end of its monitor, which the agent watches; the hook only adds how it ended.
  * 3. Numbers of processes are never used without their start times.
  */
-export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, GuestRecognizing {
+export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, GuestRecognizing {
   readonly type = 'container';
   private facts: HostFacts | undefined;
   private events: DriverEvents | undefined;
@@ -152,7 +139,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     }
   }
 
-  async start(spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
+  async start(spec: ContainerSpec, signal: AbortSignal): Promise<InstanceHandle> {
     // It may have been started, or have died, since the daemon looked.
     const facts = { ...this.host(), lxcfs: await findLxcfs() };
     if ((await this.find(spec)) !== undefined) throw conflict('The instance is already running');
@@ -185,7 +172,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   }
 
   /** LXC says of a file system that cannot map owners only that an argument is invalid. */
-  private async plainReason(spec: InstanceSpec, error: unknown): Promise<unknown> {
+  private async plainReason(spec: ContainerSpec, error: unknown): Promise<unknown> {
     if (spec.privileged) return error;
     // A best-effort probe: if it fails, the error of the start is reported as it is.
     const fileSystem = await withoutIdmappedMounts(this.paths.sidecarPath, spec.rootfsPath).catch(() => undefined);
@@ -193,13 +180,13 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     return new Fault('invalid', `Unprivileged containers cannot run here: ${idmappedMountsAdvice(fileSystem)}`, {}, { cause: error });
   }
 
-  async recover(ref: Ref): Promise<InstanceHandle | undefined> {
+  async recover(ref: InstanceRef): Promise<InstanceHandle | undefined> {
     const container = await this.find(ref);
     if (container !== undefined) container.id = ref.id;
     return container === undefined ? undefined : { pid: container.record.init.pid };
   }
 
-  async requestShutdown(spec: InstanceSpec): Promise<void> {
+  async requestShutdown(spec: ContainerSpec): Promise<void> {
     const container = await this.find(spec);
     if (container === undefined) throw notRunning();
     const { init } = container.record;
@@ -214,7 +201,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     }
   }
 
-  async kill(spec: InstanceSpec): Promise<void> {
+  async kill(spec: ContainerSpec): Promise<void> {
     const container = await this.find(spec);
     if (container === undefined) return;
     const pids = controllerDir(this.host().cgroups, container.groups, 'pids');
@@ -225,26 +212,26 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     if ((await Promise.race([container.ended, timeout])) === 'late') throw new Fault('internal', 'The instance did not end in time');
   }
 
-  async release({ key }: Ref): Promise<void> {
+  async release({ key }: InstanceRef): Promise<void> {
     if (this.running.has(key)) throw new Fault('internal', 'The instance is still running');
     await this.removeHostSide({ key });
   }
 
-  async forget(ref: Ref): Promise<void> {
+  async forget(ref: InstanceRef): Promise<void> {
     await this.release(ref);
     const logs = join(this.paths.logDir, ref.key);
     if (isThere(logs) && !removeSmallFolder(logs)) await rm(logs, { recursive: true, force: true });
   }
 
-  async freeze(spec: InstanceSpec): Promise<void> {
+  async freeze(spec: ContainerSpec): Promise<void> {
     await this.setFrozen(await this.require(spec), true);
   }
 
-  async unfreeze(spec: InstanceSpec): Promise<void> {
+  async unfreeze(spec: ContainerSpec): Promise<void> {
     await this.setFrozen(await this.require(spec), false);
   }
 
-  async isFrozen(ref: Ref): Promise<boolean> {
+  async isFrozen(ref: InstanceRef): Promise<boolean> {
     const container = await this.find(ref);
     if (container === undefined) return false;
     const { cgroups } = this.host();
@@ -255,7 +242,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     return /^frozen 1$/m.test((await readGroup(container.groups.unified, 'cgroup.events')) ?? '');
   }
 
-  async state(spec: InstanceSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
+  async state(spec: ContainerSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
     const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
     const { record, groups } = await this.require(spec);
     const paths = figureFiles(cgroups, groups);
@@ -296,7 +283,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     return findGuest(connection, this.running.values());
   }
 
-  async update(before: InstanceSpec, after: InstanceSpec): Promise<void> {
+  async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
     const container = await this.require(after);
     const facts = this.host();
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
@@ -308,7 +295,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
       undo.add('restore access to devices', () => this.allowDevices(container, after, { ...before, mounts }));
       await this.allowDevices(container, { ...before, mounts }, after);
       await devices.changeMounts(mountChanges(mounts, after.mounts), undo);
-      const delegate = ({ datasets }: InstanceSpec): Promise<void> =>
+      const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
       undo.add('restore delegated datasets', () => delegate(before));
       await delegate(after);
@@ -327,7 +314,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     });
   }
 
-  async exec(spec: InstanceSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
+  async exec(spec: ContainerSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
     const { record, groups } = await this.require(spec);
     const { filterCache } = filesOf(this.paths, spec.key);
     const place = {
@@ -345,37 +332,37 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     });
   }
 
-  async openConsole(spec: InstanceSpec, size: { readonly width: number; readonly height: number }): Promise<ConsoleSession> {
+  async openConsole(spec: ContainerSpec, size: { readonly width: number; readonly height: number }): Promise<ConsoleSession> {
     await this.require(spec);
     return attachConsole(this.paths, spec.key, size);
   }
 
-  async consoleLog(spec: InstanceSpec): Promise<Buffer> {
+  async consoleLog(spec: ContainerSpec): Promise<Buffer> {
     return readConsoleLog(filesOf(this.paths, spec.key).consoleLogFile);
   }
 
-  async clearConsoleLog(spec: InstanceSpec): Promise<void> {
+  async clearConsoleLog(spec: ContainerSpec): Promise<void> {
     await clearConsoleLog(filesOf(this.paths, spec.key).consoleLogFile);
   }
 
-  async openFiles(spec: InstanceSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
+  async openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
     const found = handle === undefined ? undefined : await this.find(spec);
     // Ended a moment ago: from then on its files are those on disk.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
     return serveFiles(this.paths.sidecarPath, container, spec.rootfsPath, this.fileServers);
   }
 
-  async logFiles({ key }: Ref): Promise<ReadonlyMap<string, string>> {
+  async logFiles({ key }: InstanceRef): Promise<ReadonlyMap<string, string>> {
     const dir = join(this.paths.logDir, key);
     const names = (await ifPresent(readdir(dir))) ?? [];
     return new Map(names.map((name) => [name, join(dir, name)]));
   }
 
-  async lastFailure({ key }: Ref): Promise<string> {
+  async lastFailure({ key }: InstanceRef): Promise<string> {
     return (await startErrors(filesOf(this.paths, key))).join('\n');
   }
 
-  private hostSide({ key }: Pick<Ref, 'key'>): NicHostSide {
+  private hostSide({ key }: Pick<InstanceRef, 'key'>): NicHostSide {
     return new NicHostSide(this.paths.runDir, key);
   }
 
@@ -385,7 +372,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   }
 
   /** The running container, also one that an earlier daemon started. */
-  private async find(ref: Ref): Promise<RunningContainer | undefined> {
+  private async find(ref: InstanceRef): Promise<RunningContainer | undefined> {
     const known = this.running.get(ref.key);
     if (known !== undefined) return known;
     const record = await readRunRecord(this.paths.runDir, ref.key);
@@ -393,14 +380,14 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     return this.adopt(ref, record);
   }
 
-  private async require(ref: Ref): Promise<RunningContainer> {
+  private async require(ref: InstanceRef): Promise<RunningContainer> {
     const container = await this.find(ref);
     if (container === undefined || !isRunning(container.record.init)) throw notRunning();
     return container;
   }
 
   /** From here on the container's end is reported. */
-  private async adopt(ref: Ref, record: RunRecord): Promise<RunningContainer> {
+  private async adopt(ref: InstanceRef, record: RunRecord): Promise<RunningContainer> {
     const [groups, monitorGroups] = await Promise.all([this.groupsOf(record.init), this.groupsOf(record.monitor)]);
     const cpus = await this.givenCpus(groups);
     const known = this.running.get(ref.key);
@@ -471,8 +458,8 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   }
 
   /** Changes the device allow-list of a running container. */
-  private async allowDevices(container: RunningContainer, before: InstanceSpec, after: InstanceSpec): Promise<void> {
-    const rulesOf = async (spec: InstanceSpec): Promise<Set<string>> =>
+  private async allowDevices(container: RunningContainer, before: ContainerSpec, after: ContainerSpec): Promise<void> {
+    const rulesOf = async (spec: ContainerSpec): Promise<Set<string>> =>
       new Set([...ALLOWED_DEVICES, ...nodeRules(spec.mounts), ...(await mountedDeviceRules(spec))]);
     // raw.lxc takes effect at the next start.
     const [had, wanted] = [await rulesOf(before), await rulesOf({ ...after, config: before.config })];
@@ -488,14 +475,14 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
       for (const rule of added) await writeGroup(below, 'devices.allow', rule).catch(ignoreGone);
   }
 
-  private chooseCpus({ key, config }: Pick<InstanceSpec, 'key' | 'config'>): readonly number[] | undefined {
+  private chooseCpus({ key, config }: Pick<ContainerSpec, 'key' | 'config'>): readonly number[] | undefined {
     const others = [...this.running.values()].filter((container) => container.key !== key);
     const taken = others.flatMap(({ cpus }) => (cpus === undefined ? [] : [cpus]));
     const { onlineCpus, numaNodes } = this.host();
     return assignCpus(config['limits.cpu'], onlineCpus, taken, cpusOfNodes(config['limits.cpu.nodes'], numaNodes, taken));
   }
 
-  private async pin(container: RunningContainer, spec: InstanceSpec): Promise<void> {
+  private async pin(container: RunningContainer, spec: ContainerSpec): Promise<void> {
     const { cgroups, onlineCpus } = this.host();
     const dir = controllerDir(cgroups, container.groups, 'cpuset');
     if (dir === undefined) return;
@@ -521,7 +508,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   }
 
   /** After a failed or aborted start: nothing of it stays. */
-  private async abandon(spec: InstanceSpec): Promise<void> {
+  private async abandon(spec: ContainerSpec): Promise<void> {
     const container = await this.find(spec);
     if (container === undefined) {
       // A start that hung may have come as far as a monitor without a record; mostly there is nothing to stop.
@@ -536,7 +523,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
   }
 
   /** What a start sets up besides LXC. The records of it go last; where there are none there is nothing of it. */
-  private async removeHostSide(ref: Pick<Ref, 'key'>): Promise<void> {
+  private async removeHostSide(ref: Pick<InstanceRef, 'key'>): Promise<void> {
     const records = join(this.paths.runDir, ref.key);
     const isRecorded = isThere(records);
     if (isRecorded) {
@@ -548,7 +535,7 @@ export class LxcDriver implements InstanceDriver, RawConfigChecking, Measuring, 
     if (isRecorded) await rm(records, { recursive: true, force: true });
   }
 
-  private limitsOf({ key }: Pick<Ref, 'key'>): NicLimits {
+  private limitsOf({ key }: Pick<InstanceRef, 'key'>): NicLimits {
     return new NicLimits(this.paths.runDir, key);
   }
 

@@ -6,9 +6,9 @@ import { ifPresent } from '../../host/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
 import { unmountBelow } from '../../host/mount.js';
 import { run, runOk } from '../../host/process.js';
-import { nodeMountOf, withShadows } from '../device-node.js';
-import type { MountSpec } from '../driver.js';
-import type { DeviceNode } from '../made-source.js';
+import { nodeMountOf, withShadows } from '../spec/device-node.js';
+import type { MountSpec } from '../spec/mount.js';
+import type { DeviceNode } from '../spec/made-source.js';
 
 /** What is made on the host for the mounts of instances, in a directory for each below `devices`. */
 export class MadeSources {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { MountSpec } from '../driver.js';
+import type { MountSpec } from '../spec/mount.js';
 import { mountsAtStart, mountTarget } from './mount-target.js';
 
 describe('targets of mounts', () => {

@@ -1,7 +1,7 @@
 import { readlinkSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { isMissing } from '../../host/if-present.js';
-import type { MountSpec } from '../driver.js';
+import type { MountSpec } from '../spec/mount.js';
 
 /** As many as the kernel follows. */
 const LINKS_MAX = 40;

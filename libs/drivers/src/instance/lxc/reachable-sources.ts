@@ -1,7 +1,8 @@
 import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { mountPointsBelow } from '../../host/mount.js';
-import type { InstanceSpec, MountSpec } from '../driver.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
+import type { MountSpec } from '../spec/mount.js';
 import { isInDev } from './device-access.js';
 
 /**
@@ -12,7 +13,7 @@ import { isInDev } from './device-access.js';
  *
  * @param devicesDir INCUS_DIR/devices, where sources are staged. The daemon's own files can always be reached.
  */
-export function withReachableSources(spec: Pick<InstanceSpec, 'key' | 'privileged' | 'mounts'>, devicesDir: string): Promise<MountSpec[]> {
+export function withReachableSources(spec: Pick<ContainerSpec, 'key' | 'privileged' | 'mounts'>, devicesDir: string): Promise<MountSpec[]> {
   const reachable = async (mount: MountSpec): Promise<MountSpec> => {
     if (spec.privileged || mount.made !== undefined || mount.source.startsWith(`${dirname(devicesDir)}/`)) return mount;
     const real = await realpath(mount.source);

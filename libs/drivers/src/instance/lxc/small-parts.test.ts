@@ -2,12 +2,13 @@ import { describe, expect, test } from '@jest/globals';
 import { assignCpus } from './cpu-assignment.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { configuredHaltSignal, haltSignalFor, signalNumber } from './halt-signal.js';
-import { mountChanges, nicChanges } from '../device-changes.js';
+import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import { liveMountOptions } from './lxc-devices.js';
 import { kernelAtLeast } from './lxc-host.js';
 import { errorsIn, toolErrorsIn } from './lxc-log.js';
 import { seccompProfile } from './seccomp-profile.js';
-import type { MountSpec, NicSpec } from '../driver.js';
+import type { MountSpec } from '../spec/mount.js';
+import type { NicSpec } from '../spec/nic.js';
 
 describe('halt signal', () => {
   test.each([

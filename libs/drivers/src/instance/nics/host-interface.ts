@@ -2,12 +2,12 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { runOk } from '../../host/process.js';
 import { linkAttribute } from '../../network/links/link-files.js';
-import type { NicSpec } from '../driver.js';
+import type { NicSpec } from '../spec/nic.js';
 import { routeLine } from './host-routes.js';
 import { familyOf, routedLines } from './routed-addresses.js';
 import { acceptRaKey } from '../../host/forwarding.js';
 import { ipBatch } from '../../host/ip.js';
-import { hasHostSide } from '../device-changes.js';
+import { hasHostSide } from '../spec/device-changes.js';
 
 /** Lines for `ip -batch` that put a new host side where it belongs. */
 export function placingLines(nic: NicSpec): string[] {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
-import type { NicSpec } from '../driver.js';
+import type { NicSpec } from '../spec/nic.js';
 
 /** The kernel removes the veth pair of a container that has just ended a moment later, in milliseconds. */
 export const LINGER_MS = 2_000;

@@ -7,7 +7,7 @@ import { bringUp } from '../../network/links/host-interfaces.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/firewall/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { applySourceFilter, clearSourceFilters } from '../../network/firewall/source-filter.js';
-import type { NicSpec } from '../driver.js';
+import type { NicSpec } from '../spec/nic.js';
 import { bridgeRoutes, changeBridgeRoutes, claimableRoutes, requireFreeRoutes } from './host-routes.js';
 import { bindPort, confirmLink } from './ovn-ports.js';
 import { releaseVlan, requireVlan } from './parent-vlans.js';

@@ -6,7 +6,7 @@ import { ipBatch } from '../../host/ip.js';
 import { applyNft } from '../../host/nft.js';
 import { run, runOk } from '../../host/process.js';
 import { NFT_TABLE } from '../../network/firewall/nft-network.js';
-import type { NicLimitValues, NicSpec } from '../driver.js';
+import type { NicLimitValues, NicSpec } from '../spec/nic.js';
 import { unlessMissing } from '../../network/links/link-files.js';
 
 /** More than this at once is dropped, as a part of what may pass in a second. */

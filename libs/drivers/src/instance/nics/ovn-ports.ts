@@ -1,6 +1,6 @@
 import { ipBatch } from '../../host/ip.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
-import type { NicSpec } from '../driver.js';
+import type { NicSpec } from '../spec/nic.js';
 import { describeInterface } from './taken-interface.js';
 
 /** The host side of an interface as a port of Open vSwitch. Each function does nothing for interfaces that are not on OVN. */

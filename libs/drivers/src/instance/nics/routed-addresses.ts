@@ -6,7 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
 import { readSysctl, setSysctl } from '../../host/sysctl.js';
 import { contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
-import type { NicSpec, RoutedAddresses } from '../driver.js';
+import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
 /** An address as a network of its own, unless it names its network. */

@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { ipBatch } from '../../host/ip.js';
 import { runOk } from '../../host/process.js';
 import { SysTree } from '../../host/resources/sys-tree.js';
-import type { VirtualFunctionSpec } from '../host-device.js';
+import type { VirtualFunctionSpec } from '../spec/nic.js';
 
 const INTERFACES = '/sys/class/net';
 const IFF_UP = 0x1;

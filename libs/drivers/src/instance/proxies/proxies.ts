@@ -5,7 +5,7 @@ import { ifPresent } from '../../host/if-present.js';
 import { leaveService } from '../../host/cgroup.js';
 import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/detached.js';
 import { run } from '../../host/process.js';
-import type { ProxySpec, RelayedProxy } from './proxy.js';
+import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
 import { addNat, natRuleset, removeNat } from './proxy-nat.js';
 
 /** Time for a proxy to take itself away, in milliseconds; it takes about one. */

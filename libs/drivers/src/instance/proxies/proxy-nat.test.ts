@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { NatProxy } from './proxy.js';
+import type { NatProxy } from '../spec/proxy.js';
 import { natRuleset } from './proxy-nat.js';
 
 const proxy: NatProxy = {

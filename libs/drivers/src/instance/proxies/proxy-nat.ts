@@ -7,7 +7,7 @@ import { applyNft } from '../../host/nft.js';
 import { readSysctl } from '../../host/sysctl.js';
 import { parseIp } from '../../network/addresses/ip-address.js';
 import { chain, dropChains, NFT_TABLE } from '../../network/firewall/nft-network.js';
-import type { NatProxy } from './proxy.js';
+import type { NatProxy } from '../spec/proxy.js';
 import { canonicalValue } from '../../network/addresses/canonical-values.js';
 
 /** Runs of consecutive ports, in the order given. */

@@ -1,7 +1,11 @@
 import type { Duplex } from 'node:stream';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { Fault } from '@incus/base/fault.js';
-import type { ExecRequest, ExecSession, GuestEvent, GuestServing, InstanceFigures, InstanceSpec } from '../driver.js';
+import type { InstanceRef } from '../driver.js';
+import type { GuestEvent, GuestServing } from '../capabilities/guest-connections.js';
+import type { InstanceFigures } from '../capabilities/measuring.js';
+import type { ExecRequest, ExecSession } from '../sessions.js';
+import type { VmSpec } from '../spec/instance-spec.js';
 
 /** An object for one of QEMU's options that take JSON: no text of a user can add another option to it. */
 export type QemuObject = Readonly<Record<string, unknown>>;
@@ -34,30 +38,30 @@ export interface AgentDevices {
 /** The programs inside virtual machines that run commands, serve files and tell figures. */
 export interface GuestAgents {
   /** Before QEMU starts. Safe to repeat. */
-  prepare(spec: InstanceSpec): Promise<AgentDevices>;
+  prepare(spec: VmSpec): Promise<AgentDevices>;
   /** Shared folders have changed while QEMU runs: an agent that starts later mounts those that there are now. */
-  followMounts(spec: InstanceSpec): Promise<void>;
+  followMounts(spec: VmSpec): Promise<void>;
   /** `security.guestapi` has changed while QEMU runs: programs in the guest lose or get the guest API. @param isReady The agent runs. */
-  followGuestApi(spec: InstanceSpec, isReady: boolean): Promise<void>;
+  followGuestApi(spec: VmSpec, isReady: boolean): Promise<void>;
   /** Tells the agent of a guest that was saved or has moved where it finds its host now. */
-  announceHost(spec: InstanceSpec): Promise<void>;
+  announceHost(spec: VmSpec): Promise<void>;
   /** After QEMU has ended, or did not start. Safe to repeat. */
-  release(ref: Pick<InstanceSpec, 'id' | 'key'>): Promise<void>;
+  release(ref: InstanceRef): Promise<void>;
   /** Ends all connections to one guest, as after a reset: those to the system before would stay silent. */
-  disconnect(ref: Pick<InstanceSpec, 'id' | 'key'>): void;
+  disconnect(ref: InstanceRef): void;
   /** Whether the agent answers now. */
-  isReady(spec: InstanceSpec): Promise<boolean>;
+  isReady(spec: VmSpec): Promise<boolean>;
   /** For the user whose request needs an agent that does not run. */
-  whyOffline(spec: InstanceSpec): Promise<Fault>;
+  whyOffline(spec: VmSpec): Promise<Fault>;
   /** @throws Fault when the agent does not answer, as do all methods below. */
-  exec(spec: InstanceSpec, request: ExecRequest): Promise<ExecSession>;
+  exec(spec: VmSpec, request: ExecRequest): Promise<ExecSession>;
   /** A stream that speaks SFTP version 3. */
-  openFiles(spec: InstanceSpec): Promise<Duplex>;
+  openFiles(spec: VmSpec): Promise<Duplex>;
   /** What only the guest knows: processes, addresses, memory in use, its operating system. */
-  state(spec: InstanceSpec): Promise<Pick<InstanceState, 'memory' | 'network' | 'processes' | 'os_info'>>;
-  figures(spec: InstanceSpec): Promise<InstanceFigures>;
+  state(spec: VmSpec): Promise<Pick<InstanceState, 'memory' | 'network' | 'processes' | 'os_info'>>;
+  figures(spec: VmSpec): Promise<InstanceFigures>;
   /** Tells programs in the guest of a change; the agent mounts a shared folder that was added. */
-  notify(spec: InstanceSpec, event: GuestEvent): Promise<void>;
+  notify(spec: VmSpec, event: GuestEvent): Promise<void>;
   /** See {@link GuestConnecting}. */
   listen(serving: GuestServing): Promise<() => Promise<void>>;
   /** Ends all connections. Guests and their vsock devices go on. */

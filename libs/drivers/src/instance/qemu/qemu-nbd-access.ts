@@ -1,7 +1,7 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../driver.js';
-import type { NbdAccess } from '../nbd.js';
+import type { VmSpec } from '../spec/instance-spec.js';
+import type { NbdAccess } from '../capabilities/nbd.js';
 import type { KnownVms } from './process/known-vms.js';
 import { filesOf, type QemuPaths } from './process/vm-start.js';
 import type { QmpClient } from './monitor/qmp-client.js';
@@ -9,8 +9,8 @@ import { bitmapsOf, type BlockNode, blockNodes, nodeOfDevice } from './nbd/block
 import { serveDisk } from './nbd/disk-server.js';
 import { serveSnapshot } from './nbd/snapshot-server.js';
 
-export function qemuNbdAccess(paths: QemuPaths, machines: KnownVms): NbdAccess {
-  async function diskOf(spec: InstanceSpec, device: string): Promise<{ readonly monitor: QmpClient; readonly node: BlockNode }> {
+export function qemuNbdAccess(paths: QemuPaths, machines: KnownVms): NbdAccess<VmSpec> {
+  async function diskOf(spec: VmSpec, device: string): Promise<{ readonly monitor: QmpClient; readonly node: BlockNode }> {
     const { monitor } = await machines.require(spec);
     const node = nodeOfDevice(await blockNodes(monitor), device);
     if (node === undefined) throw invalid(`The running instance does not have the disk ${quote(device)}`);

@@ -12,33 +12,20 @@ import { descriptorOf } from '../../host/peer-credentials.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import { AGENT_TEMPLATES } from '../../image/templates.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
-import type { HostCpu, RunningCpu } from '../cpu-features.js';
-import { diskChanges, mountChanges } from '../device-changes.js';
-import type {
-  ConsoleSession,
-  DriverEvents,
-  DriverProbe,
-  ExecRequest,
-  ExecSession,
-  GraphicalConsole,
-  GuestConnecting,
-  GuestEvent,
-  GuestServing,
-  InstanceDriver,
-  InstanceFigures,
-  InstanceHandle,
-  InstanceSpec,
-  LiveConnect,
-  LiveMoving,
-  LiveOrder,
-  MeasuredInstance,
-  Measuring,
-  MemoryDumping,
-  NicSpec,
-  StateKeeping,
-} from '../driver.js';
-import { boundDevice, pciSpecs } from '../host-device.js';
-import type { NbdAccess } from '../nbd.js';
+import type { HostCpu, RunningCpu } from '../capabilities/cpu-features.js';
+import { diskChanges, mountChanges } from '../spec/device-changes.js';
+import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
+import type { GraphicalConsole } from '../capabilities/graphical-console.js';
+import type { GuestConnecting, GuestEvent, GuestServing } from '../capabilities/guest-connections.js';
+import type { LiveConnect, LiveMoving, LiveOrder } from '../capabilities/live-migration.js';
+import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { MemoryDumping } from '../capabilities/memory-dump.js';
+import type { StateKeeping } from '../capabilities/state-keeping.js';
+import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
+import type { VmSpec } from '../spec/instance-spec.js';
+import type { VmNicSpec } from '../spec/nic.js';
+import { boundDevice, pciSpecs } from '../spec/host-device.js';
+import type { NbdAccess } from '../capabilities/nbd.js';
 import { Proxies } from '../proxies/proxies.js';
 import { AgentLinks } from './hotplug/agent-links.js';
 import { hostCpuOf, requireSameCpu } from './hardware/cpu-flags.js';
@@ -91,10 +78,8 @@ import { takeScreenshot } from './process/screenshot.js';
 import { serveConfig, serveDirectories } from './devices/shared-directories.js';
 import { checkSavedSettings, noteSettings, refusePendingChanges } from './process/start-settings.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
-import type { GuestWatching } from '../guest-watching.js';
+import type { GuestWatching } from '../capabilities/guest-watching.js';
 import { refuseWrappedDisks } from './devices/wrapped-disks.js';
-
-type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** In the folder of run files, while the instance moves, at both ends. */
 const MOVING = 'moving';
@@ -110,7 +95,7 @@ const SECOND_PRESS_MS = 500;
  * 3. A guest that reboots does so within its QEMU, unless something was changed that needs a new one.
  */
 export class QemuDriver
-  implements InstanceDriver, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping, GuestWatching
+  implements InstanceDriver<VmSpec>, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping, GuestWatching
 {
   readonly type = 'virtual-machine';
   readonly nvram = nvramFile;
@@ -158,14 +143,14 @@ export class QemuDriver
     this.agents?.close();
   }
 
-  async start(spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
+  async start(spec: VmSpec, signal: AbortSignal): Promise<InstanceHandle> {
     checkImageRequirements(spec);
-    refuseWrappedDisks(spec.disks ?? []);
+    refuseWrappedDisks(spec.disks);
     requireEnoughMemory(spec, await this.usableHost(spec));
     return this.launch(spec, signal, undefined);
   }
 
-  async startFromState(spec: InstanceSpec, path: string, signal: AbortSignal): Promise<InstanceHandle> {
+  async startFromState(spec: VmSpec, path: string, signal: AbortSignal): Promise<InstanceHandle> {
     const saved = openState(path);
     try {
       return await this.launch(spec, signal, saved);
@@ -174,13 +159,13 @@ export class QemuDriver
     }
   }
 
-  async saveState(spec: InstanceSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
+  async saveState(spec: VmSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
     const machine = await this.machines.require(spec);
     await this.savable(machine, spec, () => writeThen(machine.monitor, spec, { path, signal, next: record }));
     await endVm(machine);
   }
 
-  async copyState(spec: InstanceSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
+  async copyState(spec: VmSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
     const machine = await this.machines.require(spec);
     const goOn = await this.savable(machine, spec, () => writeThen(machine.monitor, spec, { path, signal, next: meanwhile }));
     await goOn();
@@ -190,13 +175,13 @@ export class QemuDriver
     return hostCpuOf((this.host ??= await lookAtQemu(this.architecture)));
   }
 
-  async runningCpu(spec: InstanceSpec): Promise<RunningCpu> {
+  async runningCpu(spec: VmSpec): Promise<RunningCpu> {
     return runningCpuOf((await this.machines.require(spec)).monitor, await this.usableHost(spec));
   }
 
   readonly liveObstacle = liveObstacle;
 
-  async sendLive(spec: InstanceSpec, connect: LiveConnect, { disks, onProgress, ...order }: LiveOrder): Promise<void> {
+  async sendLive(spec: VmSpec, connect: LiveConnect, { disks, onProgress, ...order }: LiveOrder): Promise<void> {
     const deadline = new LiveDeadline(connect, order.signal);
     const { signal } = deadline;
     const machine = await this.machines.require(spec);
@@ -225,12 +210,12 @@ export class QemuDriver
     }
   }
 
-  async receiveLive(spec: InstanceSpec, accept: LiveConnect, signal: AbortSignal): Promise<void> {
+  async receiveLive(spec: VmSpec, accept: LiveConnect, signal: AbortSignal): Promise<void> {
     await mkdir(this.paths.runDir, { recursive: true });
     await receiveState(await accept(MEMORY), this.paths.runDir, (arriving) => this.launch(spec, signal, arriving, accept));
   }
 
-  async copyLive(spec: InstanceSpec, after: InstanceSpec, order: LiveOrder): Promise<void> {
+  async copyLive(spec: VmSpec, after: VmSpec, order: LiveOrder): Promise<void> {
     const machine = await this.machines.require(spec);
     const { folder } = filesOf(this.paths, spec.key);
     await refusePendingChanges(folder, spec);
@@ -241,7 +226,7 @@ export class QemuDriver
     machine.needsNewProcess = true;
   }
 
-  async endLocally(ref: Ref): Promise<void> {
+  async endLocally(ref: InstanceRef): Promise<void> {
     const machine = await this.machines.find(ref);
     if (machine === undefined) return;
     machine.isSilent = true;
@@ -249,7 +234,7 @@ export class QemuDriver
     await this.release(ref);
   }
 
-  async resumeLocally(spec: InstanceSpec): Promise<InstanceHandle | undefined> {
+  async resumeLocally(spec: VmSpec): Promise<InstanceHandle | undefined> {
     const machine = await this.machines.find(spec);
     if (machine === undefined) return undefined;
     if (!machine.takeArrival()) {
@@ -268,13 +253,13 @@ export class QemuDriver
   }
 
   /** Whether the instance may run at another member as well: who settles the move decides. */
-  private isMoving({ key }: Pick<Ref, 'key'>): Promise<boolean> {
+  private isMoving({ key }: Pick<InstanceRef, 'key'>): Promise<boolean> {
     return isPresent(join(this.paths.runDir, key, MOVING));
   }
 
   /** @param accept For a machine that comes from another member: it stands still in the end. */
   private async launch(
-    spec: InstanceSpec,
+    spec: VmSpec,
     signal: AbortSignal,
     saved: StateFile | ArrivingState | undefined,
     accept?: LiveConnect,
@@ -308,7 +293,7 @@ export class QemuDriver
         machine.hasArrived();
         return { pid: process.pid };
       }
-      for (const usb of spec.usbs ?? []) await new Hotplug(machine.monitor, false).addUsb(usb);
+      for (const usb of spec.usbs) await new Hotplug(machine.monitor, false).addUsb(usb);
       for (const nic of spec.nics) if (nic.isDisconnected === true) await new Hotplug(machine.monitor, false).setLink(nic);
       if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
       await catchUpLimits(machine.monitor, spec, host, changedLimits);
@@ -328,14 +313,14 @@ export class QemuDriver
 
   /** With everything that is beside it on the host. */
   private async startQemu(
-    spec: InstanceSpec,
+    spec: VmSpec,
     parts: Pick<StartParts, 'host' | 'layout' | 'changed'>,
     isArriving = false,
   ): Promise<StartedVm & { readonly agent: AgentDevices | undefined }> {
     const helpers = this.helpersOf(spec);
     const { host, layout } = parts;
     const hardware = layout === undefined ? hardwareFor(spec, host) : hardwareToResume(layout.hardware, host);
-    const queuesOf = (nic: NicSpec): number => (layout === undefined ? queuesFor(nic, cpusAtBoot(spec)) : savedQueues(nic, layout));
+    const queuesOf = (nic: VmNicSpec): number => (layout === undefined ? queuesFor(nic, cpusAtBoot(spec)) : savedQueues(nic, layout));
     const making = this.nicsOf(spec).make(spec.nics, {
       isInKernel: host.hasVhostNet,
       firstDescriptor: FIRST_DESCRIPTOR,
@@ -353,7 +338,7 @@ export class QemuDriver
       const shares = await serveDirectories(helpers, spec.mounts);
       const configSocket = agent === undefined || layout !== undefined ? undefined : await serveConfig(helpers, spec, agent.folder);
       tpmSocket = await serveTpm(helpers, spec, { runFolder: filesOf(this.paths, spec.key).folder, isArriving });
-      const tpm = tpmSocket === undefined ? undefined : { device: spec.tpms?.[0] ?? '', descriptor: FIRST_DESCRIPTOR + descriptors.length };
+      const tpm = tpmSocket === undefined ? undefined : { device: spec.tpms[0] ?? '', descriptor: FIRST_DESCRIPTOR + descriptors.length };
       const given = [...descriptors, ...(tpmSocket === undefined ? [] : [descriptorOf(tpmSocket)])];
       const made = { hardware, agent, configSocket, nics, functions, shares, tpm, descriptors: given };
       return { ...(await startVm(this.paths, spec, { ...parts, ...made })), agent };
@@ -363,7 +348,7 @@ export class QemuDriver
     }
   }
 
-  async recover(ref: Ref): Promise<InstanceHandle | undefined> {
+  async recover(ref: InstanceRef): Promise<InstanceHandle | undefined> {
     const machine = await this.machines.findAgain(ref);
     if (machine === undefined) return undefined;
     if (!(machine instanceof RunningVm)) return { pid: machine.pid, isUnresponsive: true };
@@ -385,7 +370,7 @@ export class QemuDriver
     return undefined;
   }
 
-  async requestShutdown(spec: InstanceSpec): Promise<void> {
+  async requestShutdown(spec: VmSpec): Promise<void> {
     const { monitor } = await this.machines.require(spec);
     if (await this.isFrozen(spec)) await this.unfreeze(spec);
     await monitor.run('system_powerdown');
@@ -393,11 +378,11 @@ export class QemuDriver
     setTimeout(() => void monitor.run('system_powerdown').catch(() => undefined), SECOND_PRESS_MS).unref();
   }
 
-  async kill(spec: InstanceSpec): Promise<void> {
+  async kill(spec: VmSpec): Promise<void> {
     await this.machines.kill(spec);
   }
 
-  async release({ id, key }: Ref): Promise<void> {
+  async release({ id, key }: InstanceRef): Promise<void> {
     if (this.machines.has(key)) throw new Fault('internal', 'The instance is still running');
     await this.agents?.release({ id, key });
     await this.proxies.end(key);
@@ -408,41 +393,41 @@ export class QemuDriver
     await rm(join(this.paths.runDir, key), { recursive: true, force: true });
   }
 
-  async forget(ref: Ref): Promise<void> {
+  async forget(ref: InstanceRef): Promise<void> {
     await this.release(ref);
     await rm(join(this.paths.logDir, ref.key), { recursive: true, force: true });
   }
 
-  async freeze(spec: InstanceSpec): Promise<void> {
+  async freeze(spec: VmSpec): Promise<void> {
     await (await this.machines.require(spec)).monitor.run('stop');
   }
 
-  async unfreeze(spec: InstanceSpec): Promise<void> {
+  async unfreeze(spec: VmSpec): Promise<void> {
     if (await this.isMoving(spec)) throw new Fault('unavailable', 'The instance is being moved');
     await (await this.machines.require(spec)).monitor.run('cont');
   }
 
-  async resumeHalted(spec: InstanceSpec): Promise<GuestProblem | undefined> {
+  async resumeHalted(spec: VmSpec): Promise<GuestProblem | undefined> {
     if (await this.isMoving(spec)) throw new Fault('unavailable', 'The instance is being moved');
     return (await this.machines.require(spec)).health.resume();
   }
 
-  async unreleasedMemory(spec: InstanceSpec): Promise<MemoryShortfall | undefined> {
+  async unreleasedMemory(spec: VmSpec): Promise<MemoryShortfall | undefined> {
     return unreleasedMemory((await this.machines.require(spec)).monitor, spec, await this.usableHost(spec));
   }
 
-  async announceDiskSize(ref: Ref, device: string, path: string): Promise<boolean> {
+  async announceDiskSize(ref: InstanceRef, device: string, path: string): Promise<boolean> {
     const { monitor } = await this.machines.require(ref);
     return !isExported(filesOf(this.paths, ref.key).folder) && new Hotplug(monitor, false).announceSize(device, path);
   }
 
-  async isFrozen(ref: Ref): Promise<boolean> {
+  async isFrozen(ref: InstanceRef): Promise<boolean> {
     const machine = await this.machines.find(ref);
     if (machine === undefined) return false;
     return STANDING_STILL.has(await statusOf(machine));
   }
 
-  async state(spec: InstanceSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
+  async state(spec: VmSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
     const machine = await this.machines.require(spec);
     const seen = await hostState(await this.seen(machine, spec, handle));
     // A guest or a QEMU that hangs costs what only the guest knows.
@@ -451,7 +436,7 @@ export class QemuDriver
     return told === undefined ? seen : { ...seen, ...told, network: namedForHost(told.network, spec) };
   }
 
-  async update(before: InstanceSpec, after: InstanceSpec): Promise<void> {
+  async update(before: VmSpec, after: VmSpec): Promise<void> {
     const machine = await this.machines.require(after);
     const host = await this.usableHost(after);
     const live = new Hotplug(machine.monitor, host.hasVhostNet, after.config);
@@ -460,9 +445,9 @@ export class QemuDriver
     await Undo.run(async (undo) => {
       await this.helpersOf(after).confinement.follow(after);
       undo.add('restore raw.apparmor', () => this.helpersOf(before).confinement.follow(before));
-      await changeDisks(live, diskChanges(before.disks ?? [], after.disks ?? []), readyWhileRunning(this.paths, after), undo);
+      await changeDisks(live, diskChanges(before.disks, after.disks), readyWhileRunning(this.paths, after), undo);
       // QEMU cannot resize an exported disk: a custom volume that has grown waits for the next update.
-      if (!isExported(filesOf(this.paths, after.key).folder)) await live.growDisks(after.disks ?? []);
+      if (!isExported(filesOf(this.paths, after.key).folder)) await live.growDisks(after.disks);
       const shares = mountChanges(before.mounts, after.mounts);
       await changeShares({ live, helpers: this.helpersOf(after), folder: filesOf(this.paths, after.key).folder }, shares, undo);
       if (shares.removed.length + shares.added.length > 0) await this.agents?.followMounts(after);
@@ -479,36 +464,36 @@ export class QemuDriver
     });
   }
 
-  async exec(spec: InstanceSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
+  async exec(spec: VmSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
     return (await this.agent(spec)).exec(spec, request);
   }
 
-  async openConsole(spec: InstanceSpec): Promise<ConsoleSession> {
+  async openConsole(spec: VmSpec): Promise<ConsoleSession> {
     return (await this.machines.require(spec)).console.attach();
   }
 
-  async openScreen(spec: InstanceSpec): Promise<Duplex> {
+  async openScreen(spec: VmSpec): Promise<Duplex> {
     await this.machines.require(spec);
     return connectToSocket(filesOf(this.paths, spec.key).folder, SOCKETS.screen);
   }
 
-  async takeScreenshot(spec: InstanceSpec): Promise<Buffer> {
+  async takeScreenshot(spec: VmSpec): Promise<Buffer> {
     return takeScreenshot((await this.machines.require(spec)).monitor, filesOf(this.paths, spec.key).folder);
   }
 
-  async dumpMemory(spec: InstanceSpec, format: string): Promise<Readable> {
+  async dumpMemory(spec: VmSpec, format: string): Promise<Readable> {
     return dumpMemory((await this.machines.require(spec)).monitor, filesOf(this.paths, spec.key).folder, format);
   }
 
-  async consoleLog(spec: InstanceSpec): Promise<Buffer> {
+  async consoleLog(spec: VmSpec): Promise<Buffer> {
     return readConsoleLog(filesOf(this.paths, spec.key).consoleLog);
   }
 
-  async clearConsoleLog(spec: InstanceSpec): Promise<void> {
+  async clearConsoleLog(spec: VmSpec): Promise<void> {
     await clearConsoleLog(filesOf(this.paths, spec.key).consoleLog);
   }
 
-  async openFiles(spec: InstanceSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
+  async openFiles(spec: VmSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
     if (handle === undefined) throw notRunning();
     return (await this.agent(spec)).openFiles(spec);
   }
@@ -517,12 +502,12 @@ export class QemuDriver
     return this.agents === undefined ? async () => undefined : await this.agents.listen(serving);
   }
 
-  async notifyGuest(spec: InstanceSpec, event: GuestEvent): Promise<void> {
+  async notifyGuest(spec: VmSpec, event: GuestEvent): Promise<void> {
     if (this.agents !== undefined && (await this.links.isUp(await this.machines.require(spec), spec)))
       await this.agents.notify(spec, event);
   }
 
-  async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
+  async measure(instances: readonly MeasuredInstance<VmSpec>[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     const measured = await Promise.all(
       instances.map(async (instance) => {
         // Best effort: a VM that has ended or hangs has no metrics, and must not cost the others theirs.
@@ -533,18 +518,18 @@ export class QemuDriver
     return new Map(measured.flatMap(([id, figures]) => (figures === undefined ? [] : [[id, figures]])));
   }
 
-  async logFiles({ key }: Ref): Promise<ReadonlyMap<string, string>> {
+  async logFiles({ key }: InstanceRef): Promise<ReadonlyMap<string, string>> {
     const { logs } = filesOf(this.paths, key);
     const names = (await ifPresent(readdir(logs))) ?? [];
     return new Map(names.map((name) => [name, join(logs, name)]));
   }
 
-  async lastFailure({ key }: Ref): Promise<string> {
+  async lastFailure({ key }: InstanceRef): Promise<string> {
     const { earlyLog } = filesOf(this.paths, key);
     return reasonIn((await readConsoleLog(earlyLog)).toString('utf8')).replace(/^: /, '');
   }
 
-  private async figuresOf({ spec, handle }: MeasuredInstance): Promise<InstanceFigures> {
+  private async figuresOf({ spec, handle }: MeasuredInstance<VmSpec>): Promise<InstanceFigures> {
     const machine = await this.machines.require(spec);
     const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.links.isUp(machine, spec));
     // Best effort: without an answer from the guest, the host's figures are used.
@@ -552,30 +537,30 @@ export class QemuDriver
     return told ?? hostFigures(machine.monitor, await this.seen(machine, spec, handle));
   }
 
-  private async seen({ process }: RunningVm, spec: InstanceSpec, handle: InstanceHandle): Promise<SeenVm> {
+  private async seen({ process }: RunningVm, spec: VmSpec, handle: InstanceHandle): Promise<SeenVm> {
     const host = await this.usableHost(spec);
     return { spec, handle, startTicks: process.startTicks, memoryBytes: memoryOf(spec, host), bootedAtMs: host.bootedAtMs };
   }
 
   /** @throws Fault when it does not run */
-  private async agent(spec: InstanceSpec): Promise<GuestAgents> {
+  private async agent(spec: VmSpec): Promise<GuestAgents> {
     return this.links.require(await this.machines.require(spec), spec);
   }
 
-  private nicsOf({ key }: Pick<Ref, 'key'>): VmNics {
+  private nicsOf({ key }: Pick<InstanceRef, 'key'>): VmNics {
     return new VmNics(this.paths.runDir, key);
   }
 
-  private functionsOf({ key }: Pick<Ref, 'key'>): PciPassthrough {
+  private functionsOf({ key }: Pick<InstanceRef, 'key'>): PciPassthrough {
     return new PciPassthrough(this.paths.runDir, key);
   }
 
-  private helpersOf({ key }: Pick<Ref, 'key'>): HelperProcesses {
+  private helpersOf({ key }: Pick<InstanceRef, 'key'>): HelperProcesses {
     return new HelperProcesses(this.paths, key);
   }
 
   /** @throws Fault `invalid` with what is missing */
-  private async usableHost({ architecture }: Pick<InstanceSpec, 'architecture'>): Promise<QemuHost> {
+  private async usableHost({ architecture }: Pick<VmSpec, 'architecture'>): Promise<QemuHost> {
     // What was missing may have been installed since.
     if (this.host === undefined || this.host.reason !== '') this.host = await lookAtQemu(this.architecture);
     if (this.host.reason !== '') throw new Fault('invalid', this.host.reason);
@@ -588,7 +573,7 @@ export class QemuDriver
    * Makes a running guest one that QEMU can save, for `work`. Where that fails the guest goes on.
    * @returns Lets it go on, or freezes it again if it was frozen.
    */
-  private async savable(machine: RunningVm, spec: InstanceSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
+  private async savable(machine: RunningVm, spec: VmSpec, work: () => Promise<void>): Promise<() => Promise<void>> {
     const { folder } = filesOf(this.paths, spec.key);
     refuseWhileExported(folder);
     await refusePendingChanges(folder, spec);

@@ -6,8 +6,8 @@ import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { diskLimits } from '@incus/api/devices/disk-limits.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseRawIdmap } from '@incus/api/values/raw-idmap.js';
-import type { DiskSpec } from '@incus/drivers/instance/disk.js';
-import type { MountSpec } from '@incus/drivers/instance/driver.js';
+import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
+import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
@@ -19,7 +19,7 @@ import { type DeviceEntry, attachedDisks, isDiskRequired, rootDisk } from '../..
 /** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
 export interface VmDisks {
   readonly disks: readonly DiskSpec[];
-  readonly mounts: readonly MountSpec[];
+  readonly shares: readonly ShareSpec[];
 }
 
 type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
@@ -51,21 +51,21 @@ export class DiskSpecs {
         readonly: isTrue(root['readonly']),
       }),
     ];
-    const mounts: MountSpec[] = [];
+    const shares: ShareSpec[] = [];
     for (const entry of attachedDisks(instance.expandedDevices)) {
       const found = await this.sourceOf(instance, entry);
       if (found === undefined) continue;
-      if ('folder' in found) mounts.push(found.folder);
+      if ('folder' in found) shares.push(found.folder);
       else disks.push(await diskOf(entry, found));
     }
-    return { disks, mounts };
+    return { disks, shares };
   }
 
   /** Undefined: it is missing, and the instance may start without it. */
   private async sourceOf(
     instance: InstanceRecord,
     [name, device]: DeviceEntry,
-  ): Promise<Source | { readonly folder: MountSpec } | undefined> {
+  ): Promise<Source | { readonly folder: ShareSpec } | undefined> {
     const { source = '', pool = '' } = device;
     const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
     const readonly = isTrue(device['readonly']);
@@ -100,7 +100,7 @@ export class DiskSpecs {
 }
 
 /** Folders of the host show the ids of `raw.idmap` only. */
-function ownersOf({ expandedConfig }: InstanceRecord): Pick<MountSpec, 'owners'> {
+function ownersOf({ expandedConfig }: InstanceRecord): Pick<ShareSpec, 'owners'> {
   const entries = parseRawIdmap(expandedConfig['raw.idmap'] ?? '');
   return entries.length === 0 ? {} : { owners: mergeRawIdmap([], entries) };
 }
@@ -117,9 +117,9 @@ const DISK_CACHES: readonly DiskSpec['cache'][] = ['none', 'writeback', 'unsafe'
 
 function folderOf(
   [name, device]: DeviceEntry,
-  from: Pick<MountSpec, 'source' | 'made' | 'owners'>,
+  from: Pick<ShareSpec, 'source' | 'made' | 'owners'>,
   fail: (why: string) => Error,
-): MountSpec {
+): ShareSpec {
   if (!device['path']) throw fail('Missing mount "path" setting');
   const bus = FOLDER_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
   const cache = FOLDER_CACHES.find((one) => one === device['io.cache']);
@@ -131,9 +131,6 @@ function folderOf(
     target: join('/', device['path']),
     readonly: isTrue(device['readonly']),
     recursive: isTrue(device['recursive']),
-    isFile: false,
-    idmapped: false,
-    options: [],
     ...(bus === 'auto' ? {} : { bus }),
     ...(cache === undefined ? {} : { cache }),
     ...threadsOf(device),

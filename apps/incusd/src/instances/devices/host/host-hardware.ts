@@ -5,8 +5,8 @@ import { findGpuCards, gpuFiles } from '@incus/drivers/host/devices/gpu-cards.js
 import { findUdevFiles } from '@incus/drivers/host/devices/udev-files.js';
 import { findUsbDevices } from '@incus/drivers/host/devices/usb-devices.js';
 import type { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
-import type { PciSpec, UsbSpec } from '@incus/drivers/instance/host-device.js';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { PciSpec, UsbSpec } from '@incus/drivers/instance/spec/host-device.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type DeviceEntry, devicesOfType, interfaces } from '../../core/instance-spec.js';
 
@@ -36,14 +36,14 @@ export async function hardwareFiles(tree: SysTree, [name, device]: DeviceEntry):
 export async function machineHardware(
   tree: SysTree,
   { expandedDevices: devices, expandedConfig: config }: Pick<InstanceRecord, 'expandedDevices' | 'expandedConfig'>,
-): Promise<Pick<InstanceSpec, 'usbs' | 'pcis'>> {
+): Promise<Pick<VmSpec, 'usbs' | 'pcis'>> {
   const usbs = (await Promise.all(devicesOfType(devices, 'usb').map((entry) => usbSpecs(tree, entry)))).flat();
   const pcis = [...devicesOfType(devices, 'pci'), ...devicesOfType(devices, 'gpu')].map(pciSpec);
   const passed = interfaces(devices).filter(([, { nictype }]) => nictype === 'physical' || nictype === 'sriov');
   const [first] = [...['usb', 'pci', 'gpu'].flatMap((type) => devicesOfType(devices, type)), ...passed].map(([name]) => name);
   if (first !== undefined && isTrue(config['migration.stateful']))
     throw invalid(`Failed to start device ${quote(first)}: Hardware of the host cannot be used when migration.stateful is enabled`);
-  return { ...(usbs.length === 0 ? {} : { usbs }), ...(pcis.length === 0 ? {} : { pcis }) };
+  return { usbs, pcis };
 }
 
 async function usbSpecs(tree: SysTree, [name, device]: DeviceEntry): Promise<UsbSpec[]> {

@@ -3,9 +3,10 @@ import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { isTrue, isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
 import { allowedDiskParent } from '@incus/api/projects/project-restrictions.js';
-import { nodeMount, withShadows } from '@incus/drivers/instance/device-node.js';
-import type { IdRange, MountSpec } from '@incus/drivers/instance/driver.js';
-import type { DeviceNode, MadeSource } from '@incus/drivers/instance/made-source.js';
+import { nodeMount, withShadows } from '@incus/drivers/instance/spec/device-node.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { DeviceNode, MadeSource, Subdirectory } from '@incus/drivers/instance/spec/made-source.js';
 import { deviceNumber } from '@incus/drivers/host/device-number.js';
 import { infinibandFiles } from '@incus/drivers/host/devices/infiniband-files.js';
 import { madeNodes } from '@incus/drivers/instance/lxc/made-sources.js';
@@ -21,6 +22,8 @@ import { type DeviceEntry, devicesOfType, instanceKey } from '../../core/instanc
 import { statSource } from './disk-sources.js';
 
 type Instance = Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices' | 'expandedConfig'>;
+
+type SubdirectorySource = { readonly source: string; readonly made: Subdirectory };
 
 const DEFAULT_MODE = 0o660;
 
@@ -87,7 +90,7 @@ export class HostSources {
    * Where a disk's source is taken from when links must not lead out of the folder it belongs to.
    * @throws Fault `invalid` for what a restricted project may not have.
    */
-  confined(instance: Instance, name: string, device: Readonly<Record<string, string>>): Pick<MountSpec, 'source' | 'made'> | undefined {
+  confined(instance: Instance, name: string, device: Readonly<Record<string, string>>): SubdirectorySource | undefined {
     const source = device['source'] ?? '';
     const parent = this.store.readNow((view) => allowedDiskParent(getProject(view, instance.project).config, source));
     if (parent === '') return undefined;
@@ -97,8 +100,8 @@ export class HostSources {
   }
 
   /** What `path` leads to below `directory`, made for one instance. */
-  part(instance: Instance, name: string, directory: string, path: string): Required<Pick<MountSpec, 'source' | 'made'>> {
-    const made: MadeSource = { kind: 'part', directory, path };
+  part(instance: Instance, name: string, directory: string, path: string): SubdirectorySource {
+    const made: Subdirectory = { kind: 'part', directory, path };
     return { source: join(this.directoryOf(instance), `disk.${encodeURIComponent(name)}`), made };
   }
 

@@ -2,8 +2,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import type { InstanceSpec } from '@incus/drivers/instance/driver.js';
-import { pciSpecs } from '@incus/drivers/instance/host-device.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { pciSpecs } from '@incus/drivers/instance/spec/host-device.js';
 import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../../../test/fixtures/hardware.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../../drivers/instance-drivers.port.js';
@@ -72,7 +72,8 @@ test('or a virtual function of one', async () => {
 
 test('a virtual machine drives the card by itself', async () => {
   expect(await started('v1', { nictype: 'physical', parent: 'ibp1' }, 'virtual-machine')).toBe('');
-  expect(pciSpecs(specOf('v1', 'virtual-machine'))).toEqual([{ device: 'fast', kind: 'interface', wanted: { parent: 'ibp1' } }]);
+  const vm = specOf('v1', 'virtual-machine');
+  expect(vm.type === 'virtual-machine' && pciSpecs(vm)).toEqual([{ device: 'fast', kind: 'interface', wanted: { parent: 'ibp1' } }]);
 });
 
 test('other interfaces are refused', async () => {

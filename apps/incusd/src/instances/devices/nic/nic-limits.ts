@@ -1,5 +1,5 @@
 import { parseBitSize } from '@incus/api/values/units.js';
-import type { NicLimitValues } from '@incus/drivers/instance/driver.js';
+import type { NicLimitValues } from '@incus/drivers/instance/spec/nic.js';
 
 /** Limits of a network card; `limits.max` stands for both directions. */
 export function nicLimits(nic: Readonly<Record<string, string>>): NicLimitValues {

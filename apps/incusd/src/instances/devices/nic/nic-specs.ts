@@ -3,7 +3,7 @@ import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isFalse, isTrue, listItems, quote } from '@incus/api/values/go-text.js';
 import { isInterfaceName, isMac, optional } from '@incus/api/values/value-checks.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instance/driver.js';
+import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instance/spec/nic.js';
 import type { NicReservation } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
 import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';

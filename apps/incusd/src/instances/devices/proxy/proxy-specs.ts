@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { parseIp } from '@incus/api/values/address.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { parseProxyAddress, type ProxyAddress } from '@incus/api/devices/proxy-device.js';
-import type { NatProxy, ProxySpec } from '@incus/drivers/instance/proxies/proxy.js';
+import type { NatProxy, ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type DeviceEntry, devicesOfType } from '../../core/instance-spec.js';
 

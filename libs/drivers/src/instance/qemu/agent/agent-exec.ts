@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
 import { Fault } from '@incus/base/fault.js';
 import { integer, struct, text, textMap } from '@incus/api/values/go-json.schema.js';
-import type { ExecRequest, ExecSession } from '../../driver.js';
+import type { ExecRequest, ExecSession } from '../../sessions.js';
 import { receiveStream, sendStream } from '../../socket-stream.js';
 import type { AgentClient } from './agent-client.js';
 

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { integer, list, mapOf, type Shape, struct, structOrNull, text } from '@incus/api/values/go-json.schema.js';
 import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
-import type { InstanceFigures } from '../../driver.js';
+import type { InstanceFigures } from '../../capabilities/measuring.js';
 
 const number: z.ZodType<number> = z
   .number()

@@ -7,7 +7,7 @@ import { allEnded } from '../../../host/all-ended.js';
 import { NOBODY } from '../../../host/process.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
 import { installAgent, isImportedGuest } from '../../../image/imported-guest.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { originOf } from '../hardware/guest-hardware.js';
 import { shareTag } from '../options/qemu-names.js';
 import type { AgentIdentity } from './agent-identity.js';
@@ -18,7 +18,7 @@ import { WINDOWS_INSTALL_SCRIPT, WINDOWS_SETUP_SCRIPT } from './windows-files.js
 const PACKAGED = '/usr/libexec/incus';
 
 /** The name of the agent in the guest. */
-const programOf = ({ config }: Pick<InstanceSpec, 'config'>): string => (isWindows(config) ? 'incus-agent.exe' : 'incus-agent');
+const programOf = ({ config }: Pick<VmSpec, 'config'>): string => (isWindows(config) ? 'incus-agent.exe' : 'incus-agent');
 
 const MOUNTS = 'agent-mounts.json';
 const CONNECTION = 'agent.conf';
@@ -36,7 +36,7 @@ export interface FolderContent {
  * Writes the folder `config` of an instance's volume, which the guest gets to see: the agent, certificates, and what the agent does
  * when it starts. `files`, with the output of templates, is written by others.
  */
-export async function writeAgentDirectory(spec: InstanceSpec, content: FolderContent): Promise<string> {
+export async function writeAgentDirectory(spec: VmSpec, content: FolderContent): Promise<string> {
   const source = await findAgent(content.agentPath, spec);
   const program = programOf(spec);
   const folder = join(spec.volumePath, 'config');
@@ -67,7 +67,7 @@ async function linkForLxd(folder: string): Promise<void> {
 }
 
 /** What the agent mounts when it starts: folders may have come or gone since QEMU did, which serves these files by now. */
-export async function writeMounts(spec: InstanceSpec): Promise<void> {
+export async function writeMounts(spec: VmSpec): Promise<void> {
   await ConfinedTree.use(spec.volumePath, (volume) =>
     volume.writeFile(`config/${MOUNTS}`, json(mountsOf(spec)), { uid: NOBODY, gid: NOBODY, mode: 0o400 }),
   );
@@ -77,7 +77,7 @@ export async function writeMounts(spec: InstanceSpec): Promise<void> {
  * What the agent knows of its host, with `security.guestapi` as it is now: for one that starts later, while QEMU runs on.
  * @returns The same for one that runs. Undefined: the guest was started without it.
  */
-export async function writeConnection(spec: InstanceSpec): Promise<object | undefined> {
+export async function writeConnection(spec: VmSpec): Promise<object | undefined> {
   return ConfinedTree.use(spec.volumePath, async (volume) => {
     const known = await volume.readFile(`config/${CONNECTION}`, CONNECTION_BYTES_MAX);
     if (known === undefined) return undefined;
@@ -90,7 +90,7 @@ export async function writeConnection(spec: InstanceSpec): Promise<object | unde
 /** @returns Undefined when this server has none: guests run without it, or with the one that they got elsewhere. */
 export async function findAgent(
   agentPath: string,
-  { architecture, config }: Pick<InstanceSpec, 'architecture' | 'config'>,
+  { architecture, config }: Pick<VmSpec, 'architecture' | 'config'>,
 ): Promise<string | undefined> {
   const system = isWindows(config) ? 'windows' : 'linux';
   const paths = [join(agentPath || PACKAGED, `incus-agent.${system}.${architecture}`)];
@@ -102,7 +102,7 @@ export async function findAgent(
 const isIn = async (folder: string, name: string): Promise<boolean> => (await ifPresent(lstat(join(folder, name)))) !== undefined;
 
 /** The next step for a user whose guest has no running agent. */
-export async function whyNoAgent(spec: Pick<InstanceSpec, 'name' | 'volumePath' | 'config'>): Promise<string> {
+export async function whyNoAgent(spec: Pick<VmSpec, 'name' | 'volumePath' | 'config'>): Promise<string> {
   const wasHandedOver = await isIn(join(spec.volumePath, 'config'), programOf(spec));
   if (isWindows(spec.config))
     return wasHandedOver
@@ -121,7 +121,7 @@ async function isCopyOf(tree: ConfinedTree, program: string, source: string): Pr
 }
 
 /** Pure: everything but the agent itself, by its place in the folder. */
-export function filesOf(spec: InstanceSpec, { identity, hostPort }: FolderContent): Readonly<Record<string, string>> {
+export function filesOf(spec: VmSpec, { identity, hostPort }: FolderContent): Readonly<Record<string, string>> {
   return {
     'agent.crt': identity.agent.certificate,
     'agent.key': identity.agent.key,
@@ -149,7 +149,7 @@ const LINUX_FILES = {
 };
 
 /** LXD's own agent reads `devlxd`. */
-function guestApiOf(spec: InstanceSpec): object {
+function guestApiOf(spec: VmSpec): object {
   const isOn = isTrueOrEmpty(spec.config['security.guestapi']);
   return { dev_incus: isOn, ...(originOf(spec) === 'lxd' ? { devlxd: isOn } : {}) };
 }
@@ -157,18 +157,16 @@ function guestApiOf(spec: InstanceSpec): object {
 const json = (value: unknown): string => `${JSON.stringify(value)}\n`;
 
 /** The agent tries virtiofs first, and 9p where this says so. */
-const mountsOf = (spec: InstanceSpec): unknown[] =>
-  spec.mounts
-    .filter(({ shadowed }) => shadowed !== true)
-    .map(({ device, target, readonly }) => ({
-      source: shareTag(device, { origin: originOf(spec) }),
-      target,
-      fstype: '9p',
-      options: ['trans=virtio,msize=33554432', ...(readonly ? ['ro'] : [])],
-    }));
+const mountsOf = (spec: VmSpec): unknown[] =>
+  spec.mounts.map(({ device, target, readonly }) => ({
+    source: shareTag(device, { origin: originOf(spec) }),
+    target,
+    fstype: '9p',
+    options: ['trans=virtio,msize=33554432', ...(readonly ? ['ro'] : [])],
+  }));
 
 /** The agent gives the interfaces with these addresses the names and sizes of packets that they have for the host. */
-const nicsOf = ({ nics }: InstanceSpec): Record<string, string> =>
+const nicsOf = ({ nics }: VmSpec): Record<string, string> =>
   Object.fromEntries(
     nics.map(({ device, name, hwaddr, mtu }) => [
       `nics/${encodeURIComponent(device)}.json`,

@@ -6,7 +6,8 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
-import type { ExecRequest, InstanceSpec } from '../../driver.js';
+import type { ExecRequest } from '../../sessions.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { filesOf, whyNoAgent, writeAgentDirectory } from './agent-folder.js';
 import { type AgentIdentity, type CertificateMaker, readOrMakeIdentity } from './agent-identity.js';
 import { FakeAgent } from './fake-agent.js';
@@ -20,7 +21,7 @@ const makeCertificate: CertificateMaker = (name) =>
 const REQUEST: ExecRequest = { command: [], environment: {}, user: 0, group: 0, cwd: '/', terminal: undefined };
 
 let folder: string;
-let spec: InstanceSpec;
+let spec: VmSpec;
 let identity: AgentIdentity;
 let agents: StockAgents;
 let guest: FakeAgent;
@@ -30,8 +31,9 @@ beforeEach(async () => {
   for (const name of ['volume', 'run/vm1']) mkdirSync(join(folder, name), { recursive: true });
   spec = {
     ...{ id: 1, uuid: '6b1f0c5e-1111-4000-8000-000000000001', project: 'default', name: 'vm1', key: 'vm1', architecture: 'x86_64' },
-    ...{ privileged: false, idmap: [], volumePath: join(folder, 'volume'), rootfsPath: '', rootReadonly: false },
-    ...{ config: {}, mounts: [], nics: [], proxies: [] },
+    type: 'virtual-machine',
+    volumePath: join(folder, 'volume'),
+    ...{ config: {}, mounts: [], nics: [], proxies: [], disks: [], tpms: [], usbs: [], pcis: [] },
   };
   identity = await ConfinedTree.use(spec.volumePath, (volume) => readOrMakeIdentity(volume, makeCertificate, Date.now()));
   const paths = { runDir: join(folder, 'run'), logDir: join(folder, 'log'), sidecarPath: '', guestApiFolder: '', agentPath: folder };
@@ -207,15 +209,13 @@ test('certificates stay over starts, and those that do not work are replaced', a
 });
 
 test('the folder has what the agent and its scripts look for', async () => {
-  const machine: InstanceSpec = {
+  const machine: VmSpec = {
     ...spec,
     config: { 'agent.nic_config': 'true', 'security.guestapi': 'false' },
     nics: [
       { device: 'lan/1', kind: 'bridged', name: 'eth5', hostName: '', hwaddr: '00:16:3E:AA:00:01', parent: 'br0', mtu: 1400, routes: [] },
     ],
-    mounts: [
-      { device: 'data', source: '/srv', target: '/data', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] },
-    ],
+    mounts: [{ device: 'data', source: '/srv', target: '/data', readonly: true, recursive: false }],
   };
   const files = filesOf(machine, { identity, hostPort: 8443, agentPath: '' });
   expect(JSON.parse(files['agent.conf'] ?? '')).toEqual({ cid: 2, port: 8443, certificate: identity.host.certificate, dev_incus: false });

@@ -6,7 +6,11 @@ import { EVERYDAY, Fault } from '@incus/base/fault.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
 import { ConfinedTree } from '../../../image/confined-tree.js';
-import type { ExecRequest, ExecSession, GuestEvent, GuestServing, InstanceFigures, InstanceSpec } from '../../driver.js';
+import type { InstanceRef } from '../../driver.js';
+import type { GuestEvent, GuestServing } from '../../capabilities/guest-connections.js';
+import type { InstanceFigures } from '../../capabilities/measuring.js';
+import type { ExecRequest, ExecSession } from '../../sessions.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { AgentDevices, GuestAgents } from '../guest-agents.js';
 import { AgentClient } from './agent-client.js';
 import { agentIsOffline } from './agent-connections.js';
@@ -21,8 +25,6 @@ export interface AgentPaths extends VsockPaths {
   /** Folder with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
   readonly agentPath: string;
 }
-
-type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** Time for the agent to say that it is there, in milliseconds. */
 const READY_MS = 5_000;
@@ -45,7 +47,7 @@ export class StockAgents implements GuestAgents {
     private readonly makeCertificate: CertificateMaker,
   ) {}
 
-  async prepare(spec: InstanceSpec): Promise<AgentDevices> {
+  async prepare(spec: VmSpec): Promise<AgentDevices> {
     this.disconnect(spec);
     const [identity, { hostPort, ...devices }] = await allEnded([
       ConfinedTree.use(spec.volumePath, (volume) => readOrMakeIdentity(volume, this.makeCertificate, Date.now())),
@@ -55,16 +57,16 @@ export class StockAgents implements GuestAgents {
     return { ...devices, folder };
   }
 
-  followMounts(spec: InstanceSpec): Promise<void> {
+  followMounts(spec: VmSpec): Promise<void> {
     return writeMounts(spec);
   }
 
-  async followGuestApi(spec: InstanceSpec, isReady: boolean): Promise<void> {
+  async followGuestApi(spec: VmSpec, isReady: boolean): Promise<void> {
     const connection = await writeConnection(spec);
     if (isReady && connection !== undefined) await this.client(spec).ask(z.unknown(), 'PUT', '/1.0', { body: connection });
   }
 
-  async announceHost(spec: InstanceSpec): Promise<void> {
+  async announceHost(spec: VmSpec): Promise<void> {
     // The kernel chooses another port at each start; in user space it is always the same.
     if (!(await hasKernelVsock())) return;
     for (let tries = 0; tries < ANNOUNCE_TRIES; tries++) {
@@ -75,17 +77,17 @@ export class StockAgents implements GuestAgents {
     }
   }
 
-  async release({ key }: Ref): Promise<void> {
+  async release({ key }: InstanceRef): Promise<void> {
     this.disconnect({ key });
     await endVsock(this.paths, key);
   }
 
-  disconnect({ key }: Pick<Ref, 'key'>): void {
+  disconnect({ key }: Pick<InstanceRef, 'key'>): void {
     this.guests.get(key)?.client.close();
     this.guests.delete(key);
   }
 
-  async isReady(spec: InstanceSpec): Promise<boolean> {
+  async isReady(spec: VmSpec): Promise<boolean> {
     return await this.client(spec)
       .ask(z.unknown(), 'GET', '/', { timeoutMs: READY_MS })
       .then(
@@ -95,27 +97,27 @@ export class StockAgents implements GuestAgents {
   }
 
   /** As far as the host knows. */
-  async whyOffline(spec: InstanceSpec, cause?: unknown): Promise<Fault> {
+  async whyOffline(spec: VmSpec, cause?: unknown): Promise<Fault> {
     return new Fault('internal', `${agentIsOffline().message}. ${await whyNoAgent(spec)}`, EVERYDAY, { cause });
   }
 
-  async exec(spec: InstanceSpec, request: ExecRequest): Promise<ExecSession> {
+  async exec(spec: VmSpec, request: ExecRequest): Promise<ExecSession> {
     return await this.explained(spec, execThrough(this.client(spec), request));
   }
 
-  async openFiles(spec: InstanceSpec): Promise<Duplex> {
+  async openFiles(spec: VmSpec): Promise<Duplex> {
     return await this.explained(spec, this.client(spec).upgrade('/1.0/sftp', 'sftp'));
   }
 
-  async state(spec: InstanceSpec): Promise<GuestState> {
+  async state(spec: VmSpec): Promise<GuestState> {
     return await this.client(spec).ask(StateSchema, 'GET', '/1.0/state');
   }
 
-  async figures(spec: InstanceSpec): Promise<InstanceFigures> {
+  async figures(spec: VmSpec): Promise<InstanceFigures> {
     return figuresOf(await this.client(spec).ask(FiguresSchema, 'GET', '/1.0/metrics'));
   }
 
-  async notify(spec: InstanceSpec, event: GuestEvent): Promise<void> {
+  async notify(spec: VmSpec, event: GuestEvent): Promise<void> {
     await this.client(spec).ask(z.unknown(), 'POST', '/1.0/events', { body: event });
   }
 
@@ -131,7 +133,7 @@ export class StockAgents implements GuestAgents {
     for (const key of [...this.guests.keys()]) this.disconnect({ key });
   }
 
-  private client({ key, volumePath }: InstanceSpec): AgentClient {
+  private client({ key, volumePath }: VmSpec): AgentClient {
     const found = this.guests.get(key);
     if (found !== undefined) {
       found.volumePath = volumePath;
@@ -148,7 +150,7 @@ export class StockAgents implements GuestAgents {
     return guest.client;
   }
 
-  private async explained<T>(spec: InstanceSpec, work: Promise<T>): Promise<T> {
+  private async explained<T>(spec: VmSpec, work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
@@ -157,7 +159,7 @@ export class StockAgents implements GuestAgents {
   }
 }
 
-async function identityOf({ volumePath }: Pick<InstanceSpec, 'volumePath'>): Promise<AgentIdentity> {
+async function identityOf({ volumePath }: Pick<VmSpec, 'volumePath'>): Promise<AgentIdentity> {
   const identity = await ConfinedTree.use(volumePath, readIdentity);
   if (identity === undefined) throw agentIsOffline();
   return identity;

@@ -6,7 +6,7 @@ import { ifPresent } from '../../../host/if-present.js';
 import { leaveService } from '../../../host/cgroup.js';
 import { type ProcessIdentity, signalProcess } from '../../../host/detached.js';
 import { run } from '../../../host/process.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { AGENT_DEVICE, type AgentDevices } from '../guest-agents.js';
 
 export interface VsockPaths {
@@ -36,10 +36,7 @@ export const hasKernelVsock = (): Promise<boolean> =>
  * What the guest says to the host arrives at the socket of the guest API after a line with the instance's key.
  * @returns The port of the host for the guest, and what QEMU needs.
  */
-export async function startVsock(
-  paths: VsockPaths,
-  spec: InstanceSpec,
-): Promise<Omit<AgentDevices, 'folder'> & { readonly hostPort: number }> {
+export async function startVsock(paths: VsockPaths, spec: VmSpec): Promise<Omit<AgentDevices, 'folder'> & { readonly hostPort: number }> {
   await endVsock(paths, spec.key);
   const folder = join(paths.runDir, spec.key);
   const logs = join(paths.logDir, spec.key);
@@ -84,7 +81,7 @@ const [FIRST_CID, CIDS] = [3, 2 ** 32 - 4];
  * The guest's address on vsock, which the kernel gives out once per host: what `volatile.vsock_id` says, or a number made of the
  * instance's UUID.
  */
-export function guestCid({ uuid, config }: Pick<InstanceSpec, 'uuid' | 'config'>): number {
+export function guestCid({ uuid, config }: Pick<VmSpec, 'uuid' | 'config'>): number {
   const set = Number(config['volatile.vsock_id'] ?? 0);
   if (Number.isInteger(set) && set >= FIRST_CID && set < FIRST_CID + CIDS) return set;
   return FIRST_CID + (createHash('sha256').update(uuid).digest().readUInt32BE() % CIDS);

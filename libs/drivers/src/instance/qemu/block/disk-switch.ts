@@ -3,8 +3,9 @@ import { closeSync, constants, openSync } from 'node:fs';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec, LiveOrder } from '../../driver.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { LiveOrder } from '../../capabilities/live-migration.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { blockJobs, findBlockJob, mirrorUntilReady } from '../monitor/block-jobs.js';
 import { prepareFirmware } from '../firmware/firmware.js';
 import { MirrorTarget } from './mirror-target.js';
@@ -38,10 +39,10 @@ interface SwitchedDisk {
 }
 
 /** @param devices Of the disks in the volume. @throws Fault `invalid` for what cannot go */
-async function disksToCopy(after: InstanceSpec, devices: readonly string[]): Promise<readonly SwitchedDisk[]> {
-  const [tpm] = after.tpms ?? [];
+async function disksToCopy(after: VmSpec, devices: readonly string[]): Promise<readonly SwitchedDisk[]> {
+  const [tpm] = after.tpms;
   if (tpm !== undefined) throw invalid(`The instance cannot change its pool while it runs: it has the TPM "${tpm}". Stop it first`);
-  const disks = (after.disks ?? []).filter(({ device }) => devices.includes(device));
+  const disks = after.disks.filter(({ device }) => devices.includes(device));
   const found = await Promise.all(disks.map(async (spec) => ({ node: nodeName(spec.device), disk: await readyDisk(spec) })));
   const firmware = await prepareFirmware(after);
   if (firmware?.kind !== 'uefi') return found;
@@ -63,7 +64,7 @@ interface Mirrors {
  * QEMU can switch only to the target of a mirror, so a second mirror, which has nothing to copy, then goes to the disk itself.
  * @param after With the places that they go to.
  */
-export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: InstanceSpec, order: LiveOrder): Promise<void> {
+export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmSpec, order: LiveOrder): Promise<void> {
   const disks = await disksToCopy(after, order.disks);
   const targets: MirrorTarget[] = [];
   const joinLater: (() => Promise<void>)[] = [];

@@ -1,5 +1,5 @@
-import type { DiskSpec } from '../../disk.js';
-import { pciSpecs } from '../../host-device.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import { pciSpecs } from '../../spec/host-device.js';
 import { bootOrder } from '../options/boot-order.js';
 import { CONFIG_PORT } from './built-in-devices.js';
 import type { QemuObject } from '../guest-agents.js';

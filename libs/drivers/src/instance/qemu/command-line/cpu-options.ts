@@ -1,5 +1,5 @@
 import { isFalse } from '@incus/api/values/go-text.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { formatCpuOption, parseCpuOption } from '../hardware/cpu-option.js';
 import type { Topology } from '../hardware/cpu-topology.js';
 import type { GuestHardware } from '../hardware/guest-hardware.js';
@@ -8,7 +8,7 @@ import { device, listed, type Words } from '../options/qemu-options.js';
 
 /** The part of a VM's plan that decides its CPUs. */
 export interface CpuPlan {
-  readonly spec: InstanceSpec;
+  readonly spec: VmSpec;
   readonly accelerator: 'kvm' | 'tcg';
   readonly topology: Topology;
   readonly hardware: Pick<GuestHardware, 'isWindows'>;

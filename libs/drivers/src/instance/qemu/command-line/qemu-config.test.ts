@@ -46,7 +46,7 @@ describe('command line of QEMU', () => {
   });
 
   test('folders, by the program that serves them or by QEMU itself', () => {
-    const mount = { source: '/srv/a,b', target: '/a', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
+    const mount = { source: '/srv/a,b', target: '/a', readonly: true, recursive: false };
     const shares = [
       { spec: { ...mount, device: 'fast' }, socket: 'fast.socket' },
       { spec: { ...mount, device: 'old', bus: '9p' as const }, socket: undefined },

@@ -1,4 +1,4 @@
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { Topology } from '../hardware/cpu-topology.js';
 import type { Firmware } from '../firmware/firmware.js';
 import type { AgentDevices } from '../guest-agents.js';
@@ -13,7 +13,7 @@ import type { ReadyShare } from '../devices/shared-directories.js';
 
 /** Everything the rendering needs besides the instance itself: found out or made by the driver. */
 export interface QemuPlan {
-  readonly spec: InstanceSpec;
+  readonly spec: VmSpec;
   readonly program: string;
   readonly version: string;
   /** `tcg`: the host cannot virtualize, so QEMU translates the guest's code. */

@@ -1,5 +1,5 @@
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { StageListener, StartStage } from '../../start-stages.js';
 import { joinCommand, splitCommand } from '../options/config-sections.js';
 import type { CommandLine } from './qemu-config.js';
@@ -14,7 +14,7 @@ interface RawCommand {
 export class OperatorStages {
   /** @param listener Undefined: there are only the commands. */
   constructor(
-    private readonly spec: InstanceSpec,
+    private readonly spec: VmSpec,
     private readonly listener: StageListener | undefined,
   ) {}
 

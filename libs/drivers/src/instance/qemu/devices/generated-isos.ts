@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { ifInstalled } from '../../../host/if-present.js';
 import { run } from '../../../host/process.js';
 import { isImportedGuest } from '../../../image/imported-guest.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 
 /** Programs that write ISO images and take the same options. */
 export const DISC_PROGRAMS = [['genisoimage'], ['mkisofs'], ['xorriso', '-as', 'mkisofs']] as const;
@@ -18,7 +18,7 @@ const LABELS = { agent: 'incus-agent', 'cloud-init': 'cidata' } as const;
  */
 export async function makeIso(
   kind: keyof typeof LABELS,
-  { spec, runFolder, agentFolder }: { readonly spec: InstanceSpec; readonly runFolder: string; readonly agentFolder: string | undefined },
+  { spec, runFolder, agentFolder }: { readonly spec: VmSpec; readonly runFolder: string; readonly agentFolder: string | undefined },
 ): Promise<string> {
   const disc = join(runFolder, `${kind}.iso`);
   // A guest may still read the one before.
@@ -38,7 +38,7 @@ export async function makeIso(
 }
 
 /** Files of cloud-init's NoCloud source. */
-export function seedOf({ name, config }: Pick<InstanceSpec, 'name' | 'config'>): Readonly<Record<string, string>> {
+export function seedOf({ name, config }: Pick<VmSpec, 'name' | 'config'>): Readonly<Record<string, string>> {
   const text = (key: string): string => config[`cloud-init.${key}`] ?? config[`user.${key}`] ?? '';
   const nothing = '#cloud-config\n{}\n';
   // Other guests keep the id that they know: with a new one, cloud-init would replace their SSH host keys.

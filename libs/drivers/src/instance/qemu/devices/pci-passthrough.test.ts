@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FakeHardware } from '../../../../../../test/fixtures/hardware.js';
 import { SysTree } from '../../../host/resources/sys-tree.js';
-import { pciSpecs, type PciSpec } from '../../host-device.js';
+import { pciSpecs, type PciSpec } from '../../spec/host-device.js';
 import type { FUNCTION_CARDS } from '../../nics/virtual-functions.js';
 import { PciPassthrough } from './pci-passthrough.js';
 
@@ -75,7 +75,7 @@ test('the card treats a virtual function as the guest needs it, and as before wh
   const functions = (): PciPassthrough => new PciPassthrough(join(dir, 'run'), 'v1', new SysTree(hardware.root), hardware, cards);
   const virtualFunction = { parent: 'eth1', vlan: 5, isFiltered: true };
   const nic = { device: 'wire', kind: 'physical', parent: 'eth1v0', hwaddr: '10:66:6a:00:00:01', virtualFunction } as const;
-  const [passed] = await functions().take(pciSpecs({ nics: [nic] }));
+  const [passed] = await functions().take(pciSpecs({ pcis: [], nics: [nic] }));
   expect(passed?.source).toEqual({ address: '0000:02:10.1' });
   expect(card).toEqual({ ...before, vlan: 5, isFiltered: true, hwaddr: '10:66:6a:00:00:01' });
   await functions().giveBack();

@@ -11,7 +11,7 @@ import { NOBODY } from '../../../host/process.js';
 import { PCI_DEVICES } from '../../../host/resources/pci.js';
 import { pciAddress, SysTree } from '../../../host/resources/sys-tree.js';
 import { SharedLock } from '../../../host/shared-lock.js';
-import type { PciSpec } from '../../host-device.js';
+import type { PciSpec } from '../../spec/host-device.js';
 import { FUNCTION_CARDS, type FunctionSettings } from '../../nics/virtual-functions.js';
 
 /** A function of a PCI device, or a part of a card, that QEMU can open. */

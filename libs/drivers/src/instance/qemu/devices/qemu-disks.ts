@@ -1,4 +1,4 @@
-import type { DiskLimits, DiskSpec } from '../../disk.js';
+import type { DiskLimits, DiskSpec } from '../../spec/disk.js';
 import type { QemuObject } from '../guest-agents.js';
 import type { PcieAddress, PciePorts } from '../hardware/pcie-ports.js';
 import type { ReadyDisk } from './ready-disk.js';

@@ -1,4 +1,4 @@
-import type { NicSpec } from '../../driver.js';
+import type { VmNicSpec } from '../../spec/nic.js';
 import type { QemuObject } from '../guest-agents.js';
 import type { VmLayout } from '../hardware/vm-layout.js';
 import type { PcieAddress } from '../hardware/pcie-ports.js';
@@ -6,7 +6,7 @@ import { deviceId, netdevId } from '../options/qemu-names.js';
 
 /** A NIC whose host side exists. */
 export interface ReadyNic {
-  readonly spec: NicSpec;
+  readonly spec: VmNicSpec;
   /** How QEMU gets at the host side: by the name of a tap device, or by descriptors that it was given, one for each queue. */
   readonly tap: { readonly ifname: string } | { readonly fds: readonly string[]; readonly vhostfds?: readonly string[] };
   /** Pairs of a receiving and a sending queue. */
@@ -19,13 +19,13 @@ export interface ReadyNic {
 const QUEUES_MAX = 64;
 
 /** One for each CPU, and at least two, as on stock: a CPU that is added later finds a queue. */
-export const queuesFor = ({ bus }: NicSpec, cpus: number): number => (bus === 'usb' ? 1 : Math.min(Math.max(cpus, 2), QUEUES_MAX));
+export const queuesFor = ({ bus }: VmNicSpec, cpus: number): number => (bus === 'usb' ? 1 : Math.min(Math.max(cpus, 2), QUEUES_MAX));
 
 /** One interrupt for each queue, one for the configuration and one for the control queue. */
 const vectorsFor = (queues: number): number => 2 * queues + 2;
 
 /** As many as the NIC had when the VM was saved. The first release gave each NIC one. */
-export function savedQueues({ device }: NicSpec, { properties }: VmLayout): number {
+export function savedQueues({ device }: VmNicSpec, { properties }: VmLayout): number {
   const vectors = Number(properties?.[deviceId(device)]?.vectors ?? 0);
   return Math.min(Math.max(Math.floor((vectors - 2) / 2), 1), QUEUES_MAX);
 }

@@ -1,5 +1,5 @@
 import { partPath } from '../../../host/devices/pci-functions.js';
-import type { UsbSpec } from '../../host-device.js';
+import type { UsbSpec } from '../../spec/host-device.js';
 import type { QemuObject } from '../guest-agents.js';
 import type { PassedFunction } from './pci-passthrough.js';
 import type { PcieAddress } from '../hardware/pcie-ports.js';

@@ -2,8 +2,8 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { flushFile } from '../../../disk/flush-file.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 
 /** A disk with what the driver found out about its source. */
 export interface ReadyDisk {
@@ -40,7 +40,7 @@ function canBypassCache(path: string): boolean {
 }
 
 /** As {@link flushFile}, for the disks of these devices. */
-export async function flushDisks({ disks = [] }: Pick<InstanceSpec, 'disks'>, devices: readonly string[]): Promise<void> {
+export async function flushDisks({ disks }: Pick<VmSpec, 'disks'>, devices: readonly string[]): Promise<void> {
   const paths = disks.flatMap(({ device, source }) => (devices.includes(device) && 'path' in source ? [source.path] : []));
   await Promise.all(paths.map(flushFile));
 }

@@ -4,7 +4,9 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { isWindows, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { Fault, notImplemented } from '@incus/base/fault.js';
 import { NOBODY } from '../../../host/process.js';
-import type { IdRange, InstanceSpec, MountSpec } from '../../driver.js';
+import type { IdRange } from '../../spec/id-range.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import type { ShareSpec } from '../../spec/mount.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 
 /** The program that serves a folder of the host to a guest, in the places of distributions. */
@@ -17,16 +19,15 @@ const OF_QEMU = '/usr/lib/qemu/virtiofsd';
 
 /** A folder that can be given to the guest. */
 export interface ReadyShare {
-  readonly spec: MountSpec;
+  readonly spec: ShareSpec;
   /** Where the program that serves it listens, in the instance's run folder. Undefined: QEMU serves it itself. */
   readonly socket: string | undefined;
 }
 
 /** Starts a program for each folder. @throws Fault naming the device */
-export async function serveDirectories(helpers: HelperProcesses, mounts: readonly MountSpec[]): Promise<ReadyShare[]> {
+export async function serveDirectories(helpers: HelperProcesses, mounts: readonly ShareSpec[]): Promise<ReadyShare[]> {
   const shares: ReadyShare[] = [];
   for (const mount of mounts) {
-    if (mount.shadowed === true) continue;
     requireFolder(mount);
     shares.push({ spec: mount, socket: isBy9p(mount, PLACES.some(existsSync)) ? undefined : await serveDirectory(helpers, mount) });
   }
@@ -34,30 +35,28 @@ export async function serveDirectories(helpers: HelperProcesses, mounts: readonl
 }
 
 /** LXD offers the agent's directory by virtiofs too, and kernels without 9p need that. QEMU cannot save such a device. */
-export const wantsConfigByVirtiofs = (spec: Pick<InstanceSpec, 'config'>): boolean =>
+export const wantsConfigByVirtiofs = (spec: Pick<VmSpec, 'config'>): boolean =>
   spec.config[VM_HARDWARE_KEY] === 'lxd' && !isWindows(spec.config) && !isTrue(spec.config['migration.stateful']);
 
 /** @returns Where virtiofsd serves the agent's directory. Undefined: the guest gets it by 9p only. */
-export async function serveConfig(helpers: HelperProcesses, spec: InstanceSpec, source: string): Promise<string | undefined> {
+export async function serveConfig(helpers: HelperProcesses, spec: VmSpec, source: string): Promise<string | undefined> {
   if (!wantsConfigByVirtiofs(spec) || !PLACES.some(existsSync)) return undefined;
   // No device of an instance has a slash in its name.
-  const mount = { device: '/config', source, target: '', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
+  const mount = { device: '/config', source, target: '', readonly: true, recursive: false };
   return serveDirectory(helpers, mount);
 }
 
 /** 9p stands in for a missing virtiofsd where it can do what is asked for. */
-export const isBy9p = ({ bus, made, owners }: Pick<MountSpec, 'bus' | 'made' | 'owners'>, hasVirtiofsd: boolean): boolean =>
+export const isBy9p = ({ bus, made, owners }: Pick<ShareSpec, 'bus' | 'made' | 'owners'>, hasVirtiofsd: boolean): boolean =>
   bus === '9p' || (bus === undefined && !hasVirtiofsd && made === undefined && owners === undefined);
 
-function requireFolder({ device, isFile, made, bus, owners }: MountSpec): void {
+function requireFolder({ device, made, bus, owners }: ShareSpec): void {
   if (owners !== undefined && bus === '9p') throw notImplemented(`io.bus=9p together with raw.idmap (device "${device}")`);
-  if (made?.kind === 'part' && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
-  if (isFile || (made !== undefined && made.kind !== 'part'))
-    throw notImplemented(`sharing of a single file with a virtual machine (device "${device}")`);
+  if (made !== undefined && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
 }
 
 /** @returns Where it listens, in the instance's run folder. */
-export async function serveDirectory(helpers: HelperProcesses, spec: MountSpec): Promise<string> {
+export async function serveDirectory(helpers: HelperProcesses, spec: ShareSpec): Promise<string> {
   const { device } = spec;
   requireFolder(spec);
   const program = findVirtiofsd();
@@ -78,7 +77,7 @@ const CACHES_OF_QEMU = { none: 'none', metadata: 'none', unsafe: 'always' } as c
 export function optionsOf(
   program: string,
   socket: string,
-  { source, cache, threads }: Pick<MountSpec, 'source' | 'cache' | 'threads'>,
+  { source, cache, threads }: Pick<ShareSpec, 'source' | 'cache' | 'threads'>,
 ): string[] {
   const mode = cache === undefined ? 'auto' : (program === OF_QEMU ? CACHES_OF_QEMU : CACHES)[cache];
   const common = [`--socket-path=${socket}`, ...(threads === undefined ? [] : [`--thread-pool-size=${threads}`])];
@@ -97,7 +96,7 @@ function mapOf(owners: readonly IdRange[], wanted: 'uid' | 'gid'): string {
  * the guest's owners, and without a way out when it is a part of something.
  */
 function withRights(
-  { readonly, made, owners }: MountSpec,
+  { readonly, made, owners }: ShareSpec,
   served: string,
   sidecarPath: string,
   command: [string, ...string[]],

@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { ipBatch } from '../../../host/ip.js';
 import { libc } from '../../../host/libc.js';
 import { run } from '../../../host/process.js';
-import type { NicSpec } from '../../driver.js';
+import type { VmNicSpec } from '../../spec/nic.js';
 import { placingLines, runHostCommands } from '../../nics/host-interface.js';
 import { ignoreRouters } from '../../../host/forwarding.js';
 
@@ -12,7 +12,7 @@ import { ignoreRouters } from '../../../host/forwarding.js';
  * Host sides of a virtual machine's interfaces: tap devices, or for macvlan one more address of its parent with a device file.
  * They stay when QEMU ends, and are removed by name.
  */
-export async function makeTap(nic: NicSpec, name: string, queues: number): Promise<void> {
+export async function makeTap(nic: VmNicSpec, name: string, queues: number): Promise<void> {
   const mtu = nic.mtu === undefined ? [] : [`link set ${name} mtu ${nic.mtu}`];
   const isMacvlan = nic.kind === 'macvlan';
   const made = isMacvlan
@@ -37,7 +37,7 @@ const MULTI_QUEUE = 0x0100;
 const IFREQ_BYTES = 40;
 
 /** Opens the host side, so that QEMU can send and receive through it. @returns A descriptor for each queue. @throws Fault `internal` */
-export function openTap(nic: Pick<NicSpec, 'kind'>, name: string, queues: number): number[] {
+export function openTap(nic: Pick<VmNicSpec, 'kind'>, name: string, queues: number): number[] {
   const files: number[] = [];
   try {
     while (files.length < queues) files.push(openQueue(nic, name, queues > 1));
@@ -48,7 +48,7 @@ export function openTap(nic: Pick<NicSpec, 'kind'>, name: string, queues: number
   }
 }
 
-function openQueue({ kind }: Pick<NicSpec, 'kind'>, name: string, isOneOfMany: boolean): number {
+function openQueue({ kind }: Pick<VmNicSpec, 'kind'>, name: string, isOneOfMany: boolean): number {
   // The kernel makes a device file for each.
   if (kind === 'macvlan') return openSync(`/dev/tap${readFileSync(`/sys/class/net/${name}/ifindex`, 'utf8').trim()}`, 'r+');
   const file = openSync('/dev/net/tun', 'r+');

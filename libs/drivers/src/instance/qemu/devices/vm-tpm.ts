@@ -8,7 +8,7 @@ import { libc } from '../../../host/libc.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
 import { NOBODY, run } from '../../../host/process.js';
 import { socketPair } from '../../../host/unix-connection.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 import { deviceId, shortId } from '../options/qemu-names.js';
 import { chardev, device as deviceWords, listed, type Words } from '../options/qemu-options.js';
@@ -25,7 +25,7 @@ const folderOf = (volumePath: string, device: string): string => join(volumePath
 const arriving = (folder: string): string => `${folder}.arriving`;
 
 /** What arrived with a machine that moved here while it ran takes the place of what the other member had. Safe to repeat. */
-export async function keepArrivedTpm({ tpms = [], volumePath }: Pick<InstanceSpec, 'tpms' | 'volumePath'>): Promise<void> {
+export async function keepArrivedTpm({ tpms, volumePath }: Pick<VmSpec, 'tpms' | 'volumePath'>): Promise<void> {
   for (const device of tpms) {
     const folder = folderOf(volumePath, device);
     // Nothing has arrived at the source of a move that failed.
@@ -43,7 +43,7 @@ export async function keepArrivedTpm({ tpms = [], volumePath }: Pick<InstanceSpe
  */
 export async function serveTpm(
   helpers: HelperProcesses,
-  { tpms = [], volumePath }: InstanceSpec,
+  { tpms, volumePath }: VmSpec,
   { runFolder, isArriving }: { readonly runFolder: string; readonly isArriving: boolean },
 ): Promise<Socket | undefined> {
   const [device, second] = tpms;

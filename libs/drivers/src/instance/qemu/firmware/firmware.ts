@@ -6,8 +6,8 @@ import { VENDOR_GUIDS } from '@incus/api/instances/uefi-guids.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/if-present.js';
 import { installAdvice } from '../../../host/packages.js';
-import type { InstanceSpec } from '../../driver.js';
-import type { UefiVariable } from '../../nvram.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import type { UefiVariable } from '../../capabilities/nvram.js';
 import {
   findBios,
   type FirmwareBuild,
@@ -25,7 +25,7 @@ export type Firmware =
   | { readonly kind: 'uefi'; readonly code: string; readonly nvram: string }
   | { readonly kind: 'bios'; readonly code: string };
 
-type Spec = Pick<InstanceSpec, 'architecture' | 'config' | 'volumePath'>;
+type Spec = Pick<VmSpec, 'architecture' | 'config' | 'volumePath'>;
 
 /** A variable store in a VM's volume. */
 interface Store {

@@ -3,10 +3,10 @@ import { parseCpuLimit, parseNumberRanges } from '@incus/api/instances/instance-
 import { invalid } from '@incus/base/fault.js';
 import { cpusOfNodes } from '../../../host/numa-nodes.js';
 import { SysTree } from '../../../host/resources/sys-tree.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { QemuHost } from '../host/qemu-host.js';
 
-type Spec = Pick<InstanceSpec, 'id' | 'config'>;
+type Spec = Pick<VmSpec, 'id' | 'config'>;
 type Host = Pick<QemuHost, 'cpus' | 'numaNodes'>;
 
 /** A CPU of the host that a vCPU is pinned to. */

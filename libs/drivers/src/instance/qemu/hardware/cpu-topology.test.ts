@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { TWO_SOCKETS, twoSocketTree } from '../../../../../../test/fixtures/two-sockets.js';
-import { commonFlags } from '../../cpu-features.js';
-import type { InstanceSpec } from '../../driver.js';
+import { commonFlags } from '../../capabilities/cpu-features.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { withSameFlags } from './cpu-option.js';
 import { pinsOf } from './cpu-placement.js';
 import { addressableBy, type Topology, topologyOf, TopologySchema } from './cpu-topology.js';
@@ -11,7 +11,7 @@ import type { QemuHost } from '../host/qemu-host.js';
 const GiB = 2 ** 30;
 const HOST = { ...TWO_SOCKETS, accelerator: 'kvm', memoryBytes: 64 * GiB, addressBits: 46 } as QemuHost;
 const hardware = { isWindows: false };
-const spec = (config: object, more: object = {}): InstanceSpec => ({ id: 1, architecture: 'x86_64', config, ...more }) as InstanceSpec;
+const spec = (config: object, more: object = {}): VmSpec => ({ id: 1, architecture: 'x86_64', config, ...more }) as VmSpec;
 const booted = (config: object, more: object = {}): Promise<Topology> => topologyOf(spec(config, more), HOST, undefined, twoSocketTree);
 const words = async (config: object, more: object = {}): Promise<string> =>
   cpuWords({ hardware, spec: spec(config, more), accelerator: 'kvm', topology: await booted(config, more) }).join(' ');

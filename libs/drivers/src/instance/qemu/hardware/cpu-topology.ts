@@ -3,8 +3,8 @@ import { z } from 'zod';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { cpuCount, parseCpuLimit } from '@incus/api/instances/instance-limits.js';
 import { SysTree } from '../../../host/resources/sys-tree.js';
-import type { RunningCpu } from '../../cpu-features.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { RunningCpu } from '../../capabilities/cpu-features.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { hostFlags, type PluggedCpu, requireFlags, runningFlags } from './cpu-flags.js';
 import { isHostModel, parseCpuOption, withSameFlags } from './cpu-option.js';
 import { nodesFor, nodesWithMemory, type Pin, pinsOf, requireNodes, shapeOf } from './cpu-placement.js';
@@ -69,17 +69,17 @@ export const TopologySchema: z.ZodType<Topology> = z.object({
 /** More than any guest gets by default, and few enough for every firmware. */
 const CPUS_MAX = 64;
 
-export const cpusAtBoot = ({ config }: Pick<InstanceSpec, 'config'>): number => cpuCount(parseCpuLimit(config['limits.cpu'])) ?? 1;
+export const cpusAtBoot = ({ config }: Pick<VmSpec, 'config'>): number => cpuCount(parseCpuLimit(config['limits.cpu'])) ?? 1;
 
 /** QEMU can add and remove the CPUs of a running guest on x86 only. */
-export const canPlugCpus = ({ architecture }: Pick<InstanceSpec, 'architecture'>): boolean => architecture === 'x86_64';
+export const canPlugCpus = ({ architecture }: Pick<VmSpec, 'architecture'>): boolean => architecture === 'x86_64';
 
 /**
  * The CPUs that QEMU starts with on this host.
  * @param saved Of a VM that resumes from saved state or a live migration.
  * @throws Fault `invalid` for a CPU, a NUMA node or a flag that the host lacks
  */
-export async function topologyOf(spec: InstanceSpec, host: QemuHost, saved: Topology | undefined, tree = new SysTree()): Promise<Topology> {
+export async function topologyOf(spec: VmSpec, host: QemuHost, saved: Topology | undefined, tree = new SysTree()): Promise<Topology> {
   const pins = await pinsOf(spec, host, tree);
   const topology = saved === undefined ? toBoot(spec, host, pins) : await toResume(spec, host, saved);
   const near = (cpus?: readonly number[]): readonly number[] =>
@@ -92,7 +92,7 @@ export async function topologyOf(spec: InstanceSpec, host: QemuHost, saved: Topo
   return { ...topology, hostNodes: wanted.map((nodes) => usable.filter((node) => nodes.includes(node))) };
 }
 
-function toBoot(spec: InstanceSpec, host: QemuHost, pins: readonly Pin[] | undefined): Topology {
+function toBoot(spec: VmSpec, host: QemuHost, pins: readonly Pin[] | undefined): Topology {
   requireNodes(spec, host);
   const limit = parseCpuLimit(spec.config['limits.cpu']);
   const cpus = cpusAtBoot(spec);
@@ -105,7 +105,7 @@ function toBoot(spec: InstanceSpec, host: QemuHost, pins: readonly Pin[] | undef
   return { cpus, ...shapeOf(pins), nodes };
 }
 
-async function toResume(spec: InstanceSpec, host: QemuHost, saved: Topology): Promise<Topology> {
+async function toResume(spec: VmSpec, host: QemuHost, saved: Topology): Promise<Topology> {
   const { model = 'host', flags, cpus, maxcpus } = saved;
   const topology = { ...saved, model, maxcpus: !canPlugCpus(spec) && maxcpus === cpus ? undefined : maxcpus };
   // The vector lengths of arm64 depend on each other, and cannot be switched off one by one.
@@ -120,7 +120,7 @@ async function toResume(spec: InstanceSpec, host: QemuHost, saved: Topology): Pr
 const MODEL_ADDRESS_BITS = 40;
 
 /** The host with as many address bits as a VM that boots can use. */
-export const addressableBy = ({ cpuModel }: InstanceSpec, host: QemuHost): QemuHost =>
+export const addressableBy = ({ cpuModel }: VmSpec, host: QemuHost): QemuHost =>
   isHostModel(cpuModel?.baseline ?? 'host') ? host : { ...host, addressBits: Math.min(host.addressBits, MODEL_ADDRESS_BITS) };
 
 /** The property `smp` of QEMU's machine. */

@@ -1,20 +1,20 @@
 /** The addresses and identifiers are those that the sources of Incus and LXD give. */
 import { describe, expect, test } from '@jest/globals';
 import { commandOf, devices, disk, given, nic, plan } from '../../../../../../test/fixtures/qemu-plan.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { hardwareToResume } from './guest-hardware.js';
 import { LayoutSchema } from './vm-layout.js';
 import type { QemuPlan } from '../command-line/qemu-plan.js';
 
 const agent = { chardevs: [], devices: [{ driver: 'vhost-vsock-pci', id: 'qemu_vsock' }], canBeSaved: true, folder: '/v/config' };
 
-function placesOf(changes: Partial<InstanceSpec>, ids: readonly string[], more: Partial<QemuPlan> = {}): string[] {
+function placesOf(changes: Partial<VmSpec>, ids: readonly string[], more: Partial<QemuPlan> = {}): string[] {
   const found = devices(commandOf(plan(changes, { agent, ...more })));
   return ids.map((id) => `${String(found.get(id)?.['bus'])} ${String(found.get(id)?.['addr'])}`);
 }
 
 describe('Windows', () => {
-  const windows = (origin = ''): Partial<InstanceSpec> => ({ config: { 'image.os': 'Microsoft Windows', 'image.vm_hardware': origin } });
+  const windows = (origin = ''): Partial<VmSpec> => ({ config: { 'image.os': 'Microsoft Windows', 'image.vm_hardware': origin } });
 
   test('gets local time and Hyper-V enlightenments that allow live migration; other systems get neither', () => {
     const [words, linux] = [commandOf(plan(windows())), commandOf(plan())];
@@ -75,9 +75,6 @@ test('a guest from LXD finds its disks, shares, board and agent ports under thei
     target: '/a',
     readonly: true,
     recursive: false,
-    isFile: false,
-    idmapped: false,
-    options: [],
   };
   const spec = { config: { 'image.vm_hardware': 'lxd' }, disks: [disk('root'), disk('a-very-long-disk-name')] };
   const words = commandOf(plan(spec, { agent, configSocket: 'fs-1', shares: [{ spec: mount, socket: 'fs-2' }] }));

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { quote } from '@incus/api/values/go-text.js';
 import { isWindows, VM_HARDWARE, VM_HARDWARE_KEY, type VmHardware } from '@incus/api/instances/vm-hardware.js';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { QemuHost } from '../host/qemu-host.js';
 import { json, type Words } from '../options/qemu-options.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
@@ -53,7 +53,7 @@ export const rulesOf = ({ origin }: Pick<GuestHardware, 'origin'>): HardwareRule
 export const hasFirstLayout = ({ origin }: Pick<GuestHardware, 'origin'>): boolean => origin === 'incus-ts-1';
 
 /** @throws Fault `invalid` for an unknown value */
-export function originOf({ config }: Pick<InstanceSpec, 'config'>): VmHardware | undefined {
+export function originOf({ config }: Pick<VmSpec, 'config'>): VmHardware | undefined {
   const value = config[VM_HARDWARE_KEY] ?? '';
   const origin = VM_HARDWARE.find((one) => one === value);
   if (origin === undefined && value !== '')
@@ -66,7 +66,7 @@ type Host = Pick<QemuHost, 'hasSpice' | 'deviceModels'>;
 const offersUsbRedirection = (host: Host): boolean => host.hasSpice && host.deviceModels.has('usb-redir');
 
 /** For a VM that boots. */
-export const hardwareFor = (spec: Pick<InstanceSpec, 'config'>, host: Host): GuestHardware => ({
+export const hardwareFor = (spec: Pick<VmSpec, 'config'>, host: Host): GuestHardware => ({
   origin: originOf(spec),
   isWindows: isWindows(spec.config),
   hasSpice: host.hasSpice,

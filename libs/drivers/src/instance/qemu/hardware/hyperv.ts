@@ -1,4 +1,4 @@
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { GuestHardware } from './guest-hardware.js';
 
 /**
@@ -20,7 +20,7 @@ const ENLIGHTENMENTS = [
 ];
 
 interface HypervPlan {
-  readonly spec: Pick<InstanceSpec, 'architecture'>;
+  readonly spec: Pick<VmSpec, 'architecture'>;
   readonly accelerator: 'kvm' | 'tcg';
   readonly hardware: Pick<GuestHardware, 'isWindows'>;
 }

@@ -1,6 +1,6 @@
 import { LAST_PCIE_PORT } from '@incus/api/instances/vm-hardware.js';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { QemuObject } from '../guest-agents.js';
 import { type VmLayout, placeIn } from './vm-layout.js';
 import { deviceId } from '../options/qemu-names.js';
@@ -19,7 +19,7 @@ export interface PcieAddress {
 export const portName = (index: number): string => `qemu_pcie${index}`;
 
 /** The port that `volatile.DEVICE.bus` gives a device, as LXD records it. @throws Fault `invalid` */
-export function fixedPortOf({ config }: Pick<InstanceSpec, 'config'>, device: string): number | undefined {
+export function fixedPortOf({ config }: Pick<VmSpec, 'config'>, device: string): number | undefined {
   const text = config[`volatile.${device}.bus`] ?? '';
   if (text === '') return undefined;
   if (!/^\d+$/.test(text) || Number(text) > LAST_PCIE_PORT)

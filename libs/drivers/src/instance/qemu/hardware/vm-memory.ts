@@ -4,7 +4,7 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { VM_MEMORY_MIN } from '@incus/api/instances/usable-sizes.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import type { MemoryShortfall } from '../../guest-reports.js';
 import type { QemuObject } from '../guest-agents.js';
 import { placeOfModule } from './numa-nodes.js';
@@ -39,11 +39,11 @@ export interface MemorySlots {
   readonly modules: readonly MemoryModule[];
 }
 
-export const memoryOf = ({ config }: Pick<InstanceSpec, 'config'>, { memoryBytes }: Pick<QemuHost, 'memoryBytes'>): number =>
+export const memoryOf = ({ config }: Pick<VmSpec, 'config'>, { memoryBytes }: Pick<QemuHost, 'memoryBytes'>): number =>
   parseMemoryLimit(config['limits.memory'] || DEFAULT_MEMORY, memoryBytes) ?? 0;
 
 /** For a machine that boots, by `limits.memory.hotplug`. @returns Undefined: its memory cannot grow. @throws Fault `invalid` */
-export function slotsFor(spec: Pick<InstanceSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes' | 'addressBits'>): MemorySlots | undefined {
+export function slotsFor(spec: Pick<VmSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes' | 'addressBits'>): MemorySlots | undefined {
   const { 'limits.memory.hotplug': limit = '', 'image.os': system = '' } = spec.config;
   const bytes = memoryOf(spec, host);
   if (limit === '' ? bytes < SLOTS_FROM_BYTES || /bsd/i.test(system) || hasRawMemory(spec) : isFalse(limit)) return undefined;
@@ -55,13 +55,13 @@ export function slotsFor(spec: Pick<InstanceSpec, 'config'>, host: Pick<QemuHost
 }
 
 /** The operator arranges the memory. */
-export const hasRawMemory = ({ config }: Pick<InstanceSpec, 'config'>): boolean =>
+export const hasRawMemory = ({ config }: Pick<VmSpec, 'config'>): boolean =>
   /\[(memory|numa)\b/.test(config['raw.qemu.conf'] ?? '') || /(^|\s)-(m|numa)\s/.test(config['raw.qemu'] ?? '');
 
 const roundUp = (bytes: number, step: number): number => Math.ceil(bytes / step) * step;
 
 /** Shared, so that programs beside QEMU can serve devices of the guest. */
-export function memoryObject({ config }: Pick<InstanceSpec, 'config'>, id: string, size: number): QemuObject {
+export function memoryObject({ config }: Pick<VmSpec, 'config'>, id: string, size: number): QemuObject {
   const hugePages = isTrue(config['limits.memory.hugepages']) ? { hugetlb: true, prealloc: true } : {};
   return { 'qom-type': 'memory-backend-memfd', id, size, share: true, ...hugePages };
 }
@@ -89,11 +89,7 @@ export async function presentMemory(monitor: QmpClient): Promise<{ readonly boot
 }
 
 /** Gives a running guest the memory that `limits.memory` says. @throws Fault `invalid` for more than it has room for */
-export async function setMemory(
-  monitor: QmpClient,
-  spec: Pick<InstanceSpec, 'config'>,
-  host: Pick<QemuHost, 'memoryBytes'>,
-): Promise<void> {
+export async function setMemory(monitor: QmpClient, spec: Pick<VmSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes'>): Promise<void> {
   requireEnoughMemory(spec, host);
   const bytes = memoryOf(spec, host);
   const { bootBytes, slots: { roomBytes, modules } = { roomBytes: 0, modules: [] } } = await presentMemory(monitor);
@@ -110,7 +106,7 @@ export async function setMemory(
 }
 
 /** For percentages, which depend on the host, and for values that an earlier version stored. @throws Fault `invalid` */
-export function requireEnoughMemory(spec: Pick<InstanceSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes'>): void {
+export function requireEnoughMemory(spec: Pick<VmSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes'>): void {
   const bytes = memoryOf(spec, host);
   if (bytes >= VM_MEMORY_MIN || hasRawMemory(spec)) return;
   throw invalid(
@@ -121,7 +117,7 @@ export function requireEnoughMemory(spec: Pick<InstanceSpec, 'config'>, host: Pi
 /** As in Incus, a balloon within 1 % of its size has reached it. */
 export async function unreleasedMemory(
   monitor: QmpClient,
-  spec: Pick<InstanceSpec, 'config'>,
+  spec: Pick<VmSpec, 'config'>,
   host: Pick<QemuHost, 'memoryBytes'>,
 ): Promise<MemoryShortfall | undefined> {
   if (hasRawMemory(spec)) return undefined;
@@ -130,7 +126,7 @@ export async function unreleasedMemory(
   return actualBytes - wantedBytes > Math.max(wantedBytes / 100, 2 * MIB) ? { wantedBytes, actualBytes } : undefined;
 }
 
-async function addModule(monitor: QmpClient, spec: Pick<InstanceSpec, 'config'>, slot: number, size: number): Promise<void> {
+async function addModule(monitor: QmpClient, spec: Pick<VmSpec, 'config'>, slot: number, size: number): Promise<void> {
   const id = moduleMemoryId(slot);
   const remove = async (): Promise<void> => void (await monitor.run('object-del', { id }));
   // A daemon that died between the two steps has left the first.

@@ -13,7 +13,8 @@ import {
 import { findProgram } from '../../../host/find-program.js';
 import { ifPresent } from '../../../host/if-present.js';
 import { readNote, writeNote } from '../../../host/note-file.js';
-import type { InstanceSpec, MountSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import type { ShareSpec } from '../../spec/mount.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';
 import type { Firmware } from '../firmware/firmware.js';
 
@@ -30,7 +31,7 @@ interface LoadedProfile {
 interface StartFiles {
   readonly logs: string;
   readonly firmware: Firmware | undefined;
-  readonly shares: readonly { readonly spec: MountSpec; readonly socket: string | undefined }[];
+  readonly shares: readonly { readonly spec: ShareSpec; readonly socket: string | undefined }[];
 }
 
 /** Why QEMU runs without an AppArmor profile on this host; undefined if it gets one. */
@@ -58,7 +59,7 @@ export class VmConfinement {
   }
 
   /** Loads QEMU's profile. @returns The command that starts QEMU under it, in the same process. */
-  async qemu(argv: Argv, spec: InstanceSpec, { logs, firmware, shares }: StartFiles): Promise<Argv> {
+  async qemu(argv: Argv, spec: VmSpec, { logs, firmware, shares }: StartFiles): Promise<Argv> {
     const program = (await lackOfConfinement(argv[0])) === undefined ? await findProgram(argv[0]) : undefined;
     if (program === undefined) return argv;
     const real = await realpath(program);
@@ -94,7 +95,7 @@ export class VmConfinement {
    * Gives a running QEMU the disks, the volume and `raw.apparmor` of a changed configuration. It keeps its earlier paths until it stops:
    * the kernel checks open files against the new profile, and the change may still fail.
    */
-  async follow(spec: InstanceSpec): Promise<void> {
+  async follow(spec: VmSpec): Promise<void> {
     const loaded = await readNote<LoadedProfile>(this.note);
     if (loaded !== undefined && loaded.text !== '') await this.load([...loaded.rules, ...(await diskRules(spec))], spec, loaded.text);
   }
@@ -105,7 +106,7 @@ export class VmConfinement {
     for (const program of ['qemu', 'swtpm']) await unloadProfile(this.nameOf(program));
   }
 
-  private async load(all: readonly string[], { config }: InstanceSpec, loadedText?: string): Promise<void> {
+  private async load(all: readonly string[], { config }: VmSpec, loadedText?: string): Promise<void> {
     const rules = [...new Set(all)];
     const text = profileText(this.nameOf('qemu'), [...rules, ...rawRules(config)]);
     if (text === loadedText) return;
@@ -127,7 +128,7 @@ export class VmConfinement {
 }
 
 /** A disk that is handed over as an open file needs a rule, too: AppArmor checks the path when QEMU resizes it. */
-async function diskRules({ volumePath, disks = [] }: InstanceSpec): Promise<string[]> {
+async function diskRules({ volumePath, disks }: VmSpec): Promise<string[]> {
   const paths = disks.flatMap(({ source, readonly }) => ('path' in source ? rulesFor(source.path, readonly ? 'rk' : 'rwk') : []));
   return (await Promise.all([rulesFor(volumePath, 'rwk'), ...paths])).flat();
 }

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { connectToSocket } from '../../../host/unix-connection.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { agentIsOffline } from '../agent/agent-connections.js';
 import { AGENT_DEVICE, type AgentDevices, type GuestAgents } from '../guest-agents.js';
 import { Hotplug } from './hotplug.js';
@@ -16,7 +16,7 @@ export class AgentLinks {
     private readonly agents: GuestAgents | undefined,
   ) {}
 
-  isUp(machine: RunningVm, spec: InstanceSpec): Promise<boolean> {
+  isUp(machine: RunningVm, spec: VmSpec): Promise<boolean> {
     return machine.hasAgent(async () => {
       // A daemon that died while it saved the machine has left it without the device.
       await this.plug(machine, spec);
@@ -25,7 +25,7 @@ export class AgentLinks {
   }
 
   /** Waits for an agent that is on its way back. @throws Fault when it does not run */
-  async require(machine: RunningVm, spec: InstanceSpec): Promise<GuestAgents> {
+  async require(machine: RunningVm, spec: VmSpec): Promise<GuestAgents> {
     if (this.agents === undefined) throw agentIsOffline();
     while (!(await this.isUp(machine, spec))) {
       if (!machine.isAgentReturning) throw await this.agents.whyOffline(spec);
@@ -39,14 +39,14 @@ export class AgentLinks {
    * that needs one tries again and reports the error.
    * @param prepared The devices that this start has made already.
    */
-  async restore(machine: RunningVm, spec: InstanceSpec, prepared?: AgentDevices): Promise<void> {
+  async restore(machine: RunningVm, spec: VmSpec, prepared?: AgentDevices): Promise<void> {
     machine.replugAgent();
     await this.plug(machine, spec, prepared).catch(() => undefined);
     void this.agents?.announceHost(spec).catch(() => undefined);
   }
 
   /** Does nothing where the guest has the device. */
-  private plug(machine: RunningVm, spec: InstanceSpec, prepared?: AgentDevices): Promise<void> {
+  private plug(machine: RunningVm, spec: VmSpec, prepared?: AgentDevices): Promise<void> {
     return machine.plugOnce(async () => {
       const live = new Hotplug(machine.monitor, false);
       if (this.agents === undefined || (await live.has(AGENT_DEVICE))) return;

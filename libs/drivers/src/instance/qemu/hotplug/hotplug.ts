@@ -3,11 +3,12 @@ import type { Socket } from 'node:net';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
-import type { DeviceChanges } from '../../device-changes.js';
+import type { DeviceChanges } from '../../spec/device-changes.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec, NicSpec } from '../../driver.js';
-import type { UsbSpec } from '../../host-device.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import type { VmNicSpec } from '../../spec/nic.js';
+import type { UsbSpec } from '../../spec/host-device.js';
 import type { AgentDevices, QemuObject } from '../guest-agents.js';
 import { diskDevice, diskNode, ioThread, ioThreadId, isLimited, isReadonly, needsPort } from '../devices/qemu-disks.js';
 import type { ReadyDisk } from '../devices/ready-disk.js';
@@ -58,7 +59,7 @@ export class Hotplug {
   constructor(
     private readonly monitor: QmpClient,
     private readonly hasVhostNet: boolean,
-    private readonly config: InstanceSpec['config'] = {},
+    private readonly config: VmSpec['config'] = {},
   ) {}
 
   async addDisk(disk: ReadyDisk): Promise<void> {
@@ -121,13 +122,13 @@ export class Hotplug {
   }
 
   /** For a NIC that is about to be added. A VM of the first release keeps to what members of that release can resume. */
-  async queuesFor(nic: NicSpec): Promise<number> {
+  async queuesFor(nic: VmNicSpec): Promise<number> {
     if ((await presentHardware(this.monitor)) === undefined) return 1;
     return queuesFor(nic, (await this.monitor.run<readonly unknown[]>('query-cpus-fast')).length);
   }
 
   /** @param taps The open host side, once for each queue. This closes them. */
-  async addNic(spec: NicSpec, taps: readonly number[]): Promise<void> {
+  async addNic(spec: VmNicSpec, taps: readonly number[]): Promise<void> {
     const { device } = spec;
     const vhosts: number[] = [];
     const give = async (kind: string, files: readonly number[]): Promise<string[]> => {
@@ -148,7 +149,7 @@ export class Hotplug {
   }
 
   /** Tells the guest whether the cable of an interface is plugged in. */
-  async setLink({ device, isDisconnected = false }: NicSpec): Promise<void> {
+  async setLink({ device, isDisconnected = false }: VmNicSpec): Promise<void> {
     await this.monitor.run('set_link', { name: netdevId(device), up: !isDisconnected });
   }
 

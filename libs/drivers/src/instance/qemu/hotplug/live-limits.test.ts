@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { setCpus } from './live-limits.js';
 import type { QemuHost } from '../host/qemu-host.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
@@ -21,8 +21,7 @@ function guest(): { readonly monitor: QmpClient; readonly removed: string[] } {
   return { monitor: { run } as unknown as QmpClient, removed };
 }
 
-const spec = (limit: string): InstanceSpec =>
-  ({ id: 1, architecture: 'x86_64', config: { 'limits.cpu': limit } }) as unknown as InstanceSpec;
+const spec = (limit: string): VmSpec => ({ id: 1, architecture: 'x86_64', config: { 'limits.cpu': limit } }) as unknown as VmSpec;
 const host = (accelerator: QemuHost['accelerator']): QemuHost =>
   ({ accelerator, cpus: [0, 1], numaNodes: new Map() }) as unknown as QemuHost;
 

@@ -2,8 +2,8 @@ import { cpuCount, parseCpuLimit } from '@incus/api/instances/instance-limits.js
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { runOk } from '../../../host/process.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { formatCpuset } from '../../lxc/cpu-assignment.js';
 import { cpusFor, type Pin, pinsOf, requireNodes } from '../hardware/cpu-placement.js';
 import { canPlugCpus, placesOf, pluggedCpus } from '../hardware/cpu-topology.js';
@@ -26,7 +26,7 @@ interface CpuPlace {
  * An emulated guest keeps those that it has until its next start.
  * @throws Fault `invalid` for a change that needs a new QEMU
  */
-export async function setCpus(monitor: QmpClient, spec: InstanceSpec, host: QemuHost): Promise<void> {
+export async function setCpus(monitor: QmpClient, spec: VmSpec, host: QemuHost): Promise<void> {
   const limit = parseCpuLimit(spec.config['limits.cpu']);
   const wanted = cpuCount(limit) ?? 1;
   const pins = await pinsOf(spec, host);
@@ -68,15 +68,15 @@ export async function limitDisk(monitor: QmpClient, { device, limits }: DiskSpec
 }
 
 /** What QEMU has no options for. */
-export async function setFirstLimits({ monitor, process }: RunningVm, spec: InstanceSpec, host: QemuHost): Promise<void> {
-  for (const disk of spec.disks ?? []) if (isLimited(disk.limits)) await limitDisk(monitor, disk);
+export async function setFirstLimits({ monitor, process }: RunningVm, spec: VmSpec, host: QemuHost): Promise<void> {
+  for (const disk of spec.disks) if (isLimited(disk.limits)) await limitDisk(monitor, disk);
   if (spec.config['limits.disk.priority']) await setDiskPriority(process.pid, spec);
   const pins = await pinsOf(spec, host);
   if (pins !== undefined || spec.config['limits.cpu.nodes']) await pinCpus(monitor, pins, cpusFor(spec, host));
 }
 
 /** For a guest whose memory was restored. @param keys The limits that have changed since it was saved. */
-export async function catchUpLimits(monitor: QmpClient, spec: InstanceSpec, host: QemuHost, keys: readonly string[]): Promise<void> {
+export async function catchUpLimits(monitor: QmpClient, spec: VmSpec, host: QemuHost, keys: readonly string[]): Promise<void> {
   try {
     if (keys.includes('limits.memory')) await setMemory(monitor, spec, host);
     if (keys.includes('limits.cpu')) await setCpus(monitor, spec, host);
@@ -89,10 +89,10 @@ export async function catchUpLimits(monitor: QmpClient, spec: InstanceSpec, host
 export async function changeLimits(
   { monitor, process }: RunningVm,
   host: QemuHost,
-  [before, after]: readonly [InstanceSpec, InstanceSpec],
+  [before, after]: readonly [VmSpec, VmSpec],
   undo: Undo,
 ): Promise<void> {
-  const follow = async (keys: readonly string[], set: (spec: InstanceSpec) => Promise<void>): Promise<void> => {
+  const follow = async (keys: readonly string[], set: (spec: VmSpec) => Promise<void>): Promise<void> => {
     if (keys.every((key) => before.config[key] === after.config[key])) return;
     undo.add(`restore ${keys.join(' and ')}`, () => set(before));
     await set(after);
@@ -117,7 +117,7 @@ async function pinCpus(monitor: QmpClient, pins: readonly Pin[] | undefined, hos
 }
 
 /** The weight of QEMU on the host's disks, for I/O schedulers that know priorities. */
-async function setDiskPriority(processId: number, { config }: Pick<InstanceSpec, 'config'>): Promise<void> {
+async function setDiskPriority(processId: number, { config }: Pick<VmSpec, 'config'>): Promise<void> {
   // From 7, the lowest, to 0. The default of the key gives the kernel's default.
   const level = Math.round((10 - Number(config['limits.disk.priority'] || '5')) * 0.7);
   // QEMU leads a process group of its own, which has all its threads.

@@ -1,14 +1,14 @@
 import { invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { runOk } from '../../../host/process.js';
-import { replacements } from '../../device-changes.js';
-import type { InstanceSpec } from '../../driver.js';
-import { pciSpecs, type PciSpec, type UsbSpec } from '../../host-device.js';
+import { replacements } from '../../spec/device-changes.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import { pciSpecs, type PciSpec, type UsbSpec } from '../../spec/host-device.js';
 import type { Hotplug } from './hotplug.js';
 import type { PciPassthrough } from '../devices/pci-passthrough.js';
 import { usbId } from '../devices/qemu-passthrough.js';
 
-type Hardware = Pick<InstanceSpec, 'usbs' | 'pcis' | 'nics'>;
+type Hardware = Pick<VmSpec, 'usbs' | 'pcis' | 'nics'>;
 
 /** A machine that runs, or is about to. */
 export interface RunningHardware {
@@ -42,8 +42,8 @@ export async function changeHardware(
     await live.removeFunction(device);
     await functions.giveBack(device);
   };
-  undo.add('restore USB devices', () => followUsb(live, before.usbs ?? []));
-  await followUsb(live, after.usbs ?? []);
+  undo.add('restore USB devices', () => followUsb(live, before.usbs));
+  await followUsb(live, after.usbs);
   for (const pci of pcis.removed) {
     undo.add(`add ${pci.device} again`, () => add(pci));
     await remove(pci);

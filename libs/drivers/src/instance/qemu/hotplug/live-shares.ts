@@ -1,8 +1,8 @@
 import { Fault } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
-import type { DeviceChanges } from '../../device-changes.js';
-import type { MountSpec } from '../../driver.js';
+import type { DeviceChanges } from '../../spec/device-changes.js';
+import type { ShareSpec } from '../../spec/mount.js';
 import type { Hotplug } from './hotplug.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 import { serveDirectory } from '../devices/shared-directories.js';
@@ -10,14 +10,14 @@ import { serveDirectory } from '../devices/shared-directories.js';
 /** Changes the folders of a running guest. @param folder Of its run files. */
 export async function changeShares(
   { live, helpers, folder }: { readonly live: Hotplug; readonly helpers: HelperProcesses; readonly folder: string },
-  { removed, added }: DeviceChanges<MountSpec>,
+  { removed, added }: DeviceChanges<ShareSpec>,
   undo: Undo,
 ): Promise<void> {
-  const add = async (mount: MountSpec): Promise<void> => {
+  const add = async (mount: ShareSpec): Promise<void> => {
     const socket = await serveDirectory(helpers, mount);
     await live.addShare(mount.device, await connectToSocket(folder, socket, { isForOther: true }));
   };
-  const remove = async ({ device }: MountSpec): Promise<void> => {
+  const remove = async ({ device }: ShareSpec): Promise<void> => {
     await live.removeShare(device);
     await helpers.end(device);
   };

@@ -3,8 +3,8 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
 import { readNote, writeNote } from '../../../host/note-file.js';
-import { nicChanges } from '../../device-changes.js';
-import type { NicSpec } from '../../driver.js';
+import { nicChanges } from '../../spec/device-changes.js';
+import type { VmNicSpec } from '../../spec/nic.js';
 import { adjustHostSide } from '../../nics/host-interface.js';
 import { NicHostSide } from '../../nics/nic-host-side.js';
 import { NicLimits } from '../../nics/nic-limits.js';
@@ -24,13 +24,13 @@ interface StartOptions {
   readonly isInKernel: boolean;
   /** The first open file that QEMU gets with its start. */
   readonly firstDescriptor: number;
-  readonly queuesOf: (nic: NicSpec) => number;
+  readonly queuesOf: (nic: VmNicSpec) => number;
   /** The guest runs on another member until {@link VmNics.arrive}. */
   readonly isArriving: boolean;
 }
 
 /** Interfaces of the host itself are passed as hardware: see `PciPassthrough`. */
-const hasTap = ({ kind }: NicSpec): boolean => kind !== 'physical';
+const hasTap = ({ kind }: VmNicSpec): boolean => kind !== 'physical';
 
 /** The host sides of one machine's interfaces, with their rules, routes and limits. What may exist is noted before it is made. */
 export class VmNics {
@@ -51,7 +51,7 @@ export class VmNics {
   }
 
   /** For a start. @returns Also the open files that QEMU is to get, which the caller closes. */
-  async make(all: readonly NicSpec[], { isInKernel, firstDescriptor, queuesOf, isArriving }: StartOptions): Promise<MadeNics> {
+  async make(all: readonly VmNicSpec[], { isInKernel, firstDescriptor, queuesOf, isArriving }: StartOptions): Promise<MadeNics> {
     const nics = all.filter(hasTap);
     await this.removeNoted();
     await requireFreeHostNames(nics);
@@ -82,7 +82,7 @@ export class VmNics {
   }
 
   /** Changes the interfaces of a running guest. */
-  async change(had: readonly NicSpec[], wanted: readonly NicSpec[], live: Hotplug, undo: Undo): Promise<void> {
+  async change(had: readonly VmNicSpec[], wanted: readonly VmNicSpec[], live: Hotplug, undo: Undo): Promise<void> {
     const [before, after] = [had.filter(hasTap), wanted.filter(hasTap)];
     const { removed, added, adjusted } = nicChanges(before, after);
     await requireFreeHostNames(after, before);
@@ -117,7 +117,7 @@ export class VmNics {
     await rm(this.file, { force: true });
   }
 
-  private async plug(nic: NicSpec, live: Hotplug): Promise<void> {
+  private async plug(nic: VmNicSpec, live: Hotplug): Promise<void> {
     await this.hostSide.change(undefined, nic);
     const queues = await live.queuesFor(nic);
     await this.makeOne(nic, queues);
@@ -127,13 +127,13 @@ export class VmNics {
   }
 
   /** Also one that was attached half-way. */
-  private async unplug(nic: NicSpec, live: Hotplug): Promise<void> {
+  private async unplug(nic: VmNicSpec, live: Hotplug): Promise<void> {
     await live.removeNic(nic.device);
     await removeTaps([this.nameOf(nic)]);
     await this.hostSide.change(nic, undefined);
   }
 
-  private async adjust(before: NicSpec, after: NicSpec, live: Hotplug): Promise<void> {
+  private async adjust(before: VmNicSpec, after: VmNicSpec, live: Hotplug): Promise<void> {
     if (before.isDisconnected !== after.isDisconnected) await live.setLink(after);
     await this.hostSide.change(before, after);
     if (after.kind === 'macvlan') return;
@@ -141,12 +141,12 @@ export class VmNics {
     await this.limits.set(after, before);
   }
 
-  private async makeOne(nic: NicSpec, queues: number): Promise<void> {
+  private async makeOne(nic: VmNicSpec, queues: number): Promise<void> {
     await makeTap(nic, this.nameOf(nic), queues);
     if (nic.kind !== 'macvlan') await this.limits.set(nic, undefined);
   }
 
-  private async note(nics: readonly NicSpec[]): Promise<void> {
+  private async note(nics: readonly VmNicSpec[]): Promise<void> {
     await writeNote(
       this.file,
       nics.map((nic) => this.nameOf(nic)),
@@ -154,7 +154,7 @@ export class VmNics {
   }
 
   /** Host sides of macvlan interfaces have no name in the configuration. */
-  private nameOf({ device, hostName }: NicSpec): string {
+  private nameOf({ device, hostName }: VmNicSpec): string {
     return hostName === '' ? `mv${createHash('sha256').update(`${this.key}/${device}`).digest('hex').slice(0, 12)}` : hostName;
   }
 }

@@ -7,8 +7,9 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import { credentialsOfPeer } from '../../../host/peer-credentials.js';
 import { untilReadable } from '../../../host/stream-bytes.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec, LiveConnect, LiveOrder } from '../../driver.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { LiveConnect, LiveOrder } from '../../capabilities/live-migration.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { blockJobs, findBlockJob, mirrorUntilReady } from '../monitor/block-jobs.js';
 import { currentNode } from '../block/disk-switch.js';
 import { MirrorTarget } from '../block/mirror-target.js';
@@ -43,7 +44,7 @@ export class DiskMirrors {
   ) {}
 
   /** Resolves when the target has the disks. From then on it gets every change with the guest's own write. */
-  async begin(spec: InstanceSpec, connect: LiveConnect, order: LiveOrder): Promise<void> {
+  async begin(spec: VmSpec, connect: LiveConnect, order: LiveOrder): Promise<void> {
     for (const device of order.disks) await this.beginOne(device, connect, order);
     // QEMU flushes them, too, while the guest stands still: then little is left to do.
     await flushDisks(spec, order.disks);
@@ -129,13 +130,13 @@ export async function endMirrors(monitor: QmpClient): Promise<void> {
 }
 
 /** The file or device of the VM's own disk. @throws Fault `invalid` for any other device: the source must not write to those */
-function ownDisk(disks: readonly DiskSpec[] | undefined, device: string): string {
-  const source = disks?.find((disk) => disk.device === device && disk.isOwn === true)?.source;
+function ownDisk(disks: readonly DiskSpec[], device: string): string {
+  const source = disks.find((disk) => disk.device === device && disk.isOwn === true)?.source;
   if (source === undefined || !('path' in source)) throw invalid(`Live migration cannot transfer "${device}": it is not the root disk`);
   return source.path;
 }
 
-export async function bytesOfDisks({ disks }: Pick<InstanceSpec, 'disks'>, devices: readonly string[]): Promise<number> {
+export async function bytesOfDisks({ disks }: Pick<VmSpec, 'disks'>, devices: readonly string[]): Promise<number> {
   const sizes = await Promise.all(devices.map((device) => bytesOfDisk(ownDisk(disks, device))));
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
@@ -145,7 +146,7 @@ export async function bytesOfDisks({ disks }: Pick<InstanceSpec, 'disks'>, devic
  * @param devices Names of the disks that are transferred. @throws Fault when a disk could not be written
  */
 export async function receiveDisks(
-  { disks }: Pick<InstanceSpec, 'disks'>,
+  { disks }: Pick<VmSpec, 'disks'>,
   { devices, accept, signal }: { readonly devices: readonly string[]; readonly accept: LiveConnect; readonly signal: AbortSignal },
   work: () => Promise<void>,
 ): Promise<void> {

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { LiveConnect, LiveConnection } from '../../driver.js';
+import type { LiveConnect, LiveConnection } from '../../capabilities/live-migration.js';
 
 const BASE_MINUTES = 10;
 /** The guest is throttled while its memory is sent, so that phase gets less time. */

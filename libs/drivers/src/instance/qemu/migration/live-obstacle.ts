@@ -1,9 +1,9 @@
-import type { InstanceSpec } from '../../driver.js';
-import { boundDevice } from '../../host-device.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import { boundDevice } from '../../spec/host-device.js';
 
 /** What keeps a machine from moving while it runs. Undefined: nothing. */
-export function liveObstacle(spec: InstanceSpec): string | undefined {
-  const { mounts, disks = [] } = spec;
+export function liveObstacle(spec: VmSpec): string | undefined {
+  const { mounts, disks } = spec;
   const bound = boundDevice(spec);
   if (bound !== undefined) return `device "${bound}" belongs to this host. Remove the device`;
   const [share] = mounts;

@@ -3,7 +3,7 @@ import { Fault } from '@incus/base/fault.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
 import { readExactly } from '../../../host/stream-bytes.js';
 import { socketPair } from '../../../host/unix-connection.js';
-import type { LiveConnection } from '../../driver.js';
+import type { LiveConnection } from '../../capabilities/live-migration.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { HEADER_BYTES, headerOf, layoutIn, type SavedState, sendMemory } from './saved-state.js';
 

@@ -2,7 +2,7 @@ import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from '
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { flushFile } from '../../../disk/flush-file.js';
@@ -52,7 +52,7 @@ export async function headerOf(monitor: QmpClient, more: object = {}): Promise<s
  */
 export async function writeThen(
   monitor: QmpClient,
-  spec: InstanceSpec,
+  spec: VmSpec,
   { path, signal, next }: { readonly path: string; readonly signal: AbortSignal; readonly next: () => Promise<void> },
 ): Promise<void> {
   await monitor.run('stop');

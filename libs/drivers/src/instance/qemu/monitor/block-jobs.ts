@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import type { LiveOrder } from '../../driver.js';
+import type { LiveOrder } from '../../capabilities/live-migration.js';
 import type { QmpClient } from './qmp-client.js';
 
 const LOOK_MS = 50;

@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { start } from '../../../host/process.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
-import type { NbdServer } from '../../nbd.js';
+import type { NbdServer } from '../../capabilities/nbd.js';
 
 const SOCKET = 'socket';
 const POLL_MS = 5;

@@ -11,7 +11,7 @@ import { conflict, Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { runOk } from '../../../host/process.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
-import type { NbdExport, NbdServer } from '../../nbd.js';
+import type { NbdExport, NbdServer } from '../../capabilities/nbd.js';
 import { blockJobs } from '../monitor/block-jobs.js';
 import { closeFiles } from '../block/disk-switch.js';
 import { IO_THREAD_PREFIX, ioThreadId } from '../devices/qemu-disks.js';

@@ -1,8 +1,8 @@
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { rawArguments } from './raw-options.js';
 
 /** In which order firmware tries disks and interfaces, by device: the highest `boot.priority` first. */
-export function bootOrder({ config, disks = [], nics }: Pick<InstanceSpec, 'config' | 'disks' | 'nics'>): ReadonlyMap<string, number> {
+export function bootOrder({ config, disks, nics }: Pick<VmSpec, 'config' | 'disks' | 'nics'>): ReadonlyMap<string, number> {
   // QEMU gives index 0 to a kernel that it boots directly.
   const first = rawArguments(config['raw.qemu']).includes('-kernel') ? 1 : 0;
   const candidates = [

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { VmHardware } from '@incus/api/instances/vm-hardware.js';
-import type { DiskSpec } from '../../disk.js';
+import type { DiskSpec } from '../../spec/disk.js';
 
 /** What guests see of a disk, as in /dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_incus_root. */
 const BLOCK_PREFIX = 'incus_';

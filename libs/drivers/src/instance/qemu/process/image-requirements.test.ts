@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { DiskSpec } from '../../disk.js';
+import type { DiskSpec } from '../../spec/disk.js';
 import { checkImageRequirements } from './image-requirements.js';
 
 const check =

@@ -2,14 +2,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../../host/detached.js';
-import type { DriverEvents, InstanceSpec, StopTarget } from '../../driver.js';
+import type { DriverEvents, InstanceRef, StopTarget } from '../../driver.js';
 import { readRunRecord } from '../../run-record.js';
 import { endVm, endProcess, endUnrecorded } from './vm-end.js';
 import { filesOf, type QemuPaths } from './vm-start.js';
 import { doesNotRespond } from '../monitor/qmp-client.js';
 import { type VmEvents, RunningVm } from './running-vm.js';
-
-type Ref = Pick<InstanceSpec, 'id' | 'key'>;
 
 /** Time for QEMU to open its files and devices, in milliseconds. It takes about 100; huge pages take longer. */
 const START_WAIT_MS = 120_000;
@@ -18,9 +16,9 @@ const START_WAIT_MS = 120_000;
 const FOUND_WAIT_MS = 5_000;
 
 interface Listener extends Pick<DriverEvents, 'problem' | 'diskLost'> {
-  reset(ref: Ref): void;
-  failing(ref: Ref, isFailing: boolean): void;
-  stopped(ref: Ref, target: StopTarget): void;
+  reset(ref: InstanceRef): void;
+  failing(ref: InstanceRef, isFailing: boolean): void;
+  stopped(ref: InstanceRef, target: StopTarget): void;
 }
 
 /** The virtual machines that run here, also those that an earlier daemon started. */
@@ -45,7 +43,7 @@ export class KnownVms {
   }
 
   /** @throws Fault `unavailable` when it runs and does not answer */
-  async find(ref: Ref): Promise<RunningVm | undefined> {
+  async find(ref: InstanceRef): Promise<RunningVm | undefined> {
     const known = this.machines.get(ref.key);
     if (known !== undefined) return known;
     const process = await this.processOf(ref);
@@ -55,7 +53,7 @@ export class KnownVms {
   }
 
   /** As {@link find}, and asks those again that did not answer. @returns The process of one that still does not. */
-  async findAgain(ref: Ref): Promise<RunningVm | ProcessIdentity | undefined> {
+  async findAgain(ref: InstanceRef): Promise<RunningVm | ProcessIdentity | undefined> {
     const known = this.machines.get(ref.key);
     if (known !== undefined) return known;
     const process = await this.processOf(ref);
@@ -74,19 +72,19 @@ export class KnownVms {
   }
 
   /** @throws Fault when it does not run, or does not answer */
-  async require(ref: Ref): Promise<RunningVm> {
+  async require(ref: InstanceRef): Promise<RunningVm> {
     const machine = await this.find(ref);
     if (machine === undefined || !isRunning(machine.process)) throw notRunning();
     return machine;
   }
 
   /** One that was just started. From here on its end is reported. @returns Undefined when it has ended already. */
-  started(ref: Ref, process: ProcessIdentity): Promise<RunningVm | undefined> {
+  started(ref: InstanceRef, process: ProcessIdentity): Promise<RunningVm | undefined> {
     return this.adopt(ref, process, START_WAIT_MS);
   }
 
   /** Also one that does not answer. */
-  async kill(ref: Ref): Promise<void> {
+  async kill(ref: InstanceRef): Promise<void> {
     const machine = this.machines.get(ref.key);
     if (machine !== undefined) return endVm(machine);
     const process = await this.processOf(ref);
@@ -97,7 +95,7 @@ export class KnownVms {
   }
 
   /** After a start that failed, however far it came: nobody hears of its end. */
-  async abandon(ref: Ref): Promise<void> {
+  async abandon(ref: InstanceRef): Promise<void> {
     const machine = this.machines.get(ref.key);
     if (machine !== undefined) machine.isSilent = true;
     const process = await this.processOf(ref);
@@ -106,14 +104,14 @@ export class KnownVms {
     this.machines.delete(ref.key);
   }
 
-  private async processOf({ key }: Ref): Promise<ProcessIdentity | undefined> {
+  private async processOf({ key }: InstanceRef): Promise<ProcessIdentity | undefined> {
     const record = await readRunRecord(this.paths.runDir, key);
     return record !== undefined && isRunning(record.init) ? record.init : undefined;
   }
 
-  private async adopt(ref: Ref, process: ProcessIdentity, waitMs: number): Promise<RunningVm | undefined> {
+  private async adopt(ref: InstanceRef, process: ProcessIdentity, waitMs: number): Promise<RunningVm | undefined> {
     const { folder, consoleLog } = filesOf(this.paths, ref.key);
-    const current = (): Ref => ({ key: ref.key, id: machine?.id ?? ref.id });
+    const current = (): InstanceRef => ({ key: ref.key, id: machine?.id ?? ref.id });
     const news: VmEvents = {
       reset: () => this.tell.reset(ref),
       failing: (isFailing) => this.tell.failing(current(), isFailing),

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import type { DiskSpec } from '../../disk.js';
+import type { DiskSpec } from '../../spec/disk.js';
 import { checkSavedSettings, noteSettings, refusePendingChanges, settingsOf } from './start-settings.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'incus-ts-settings-'));
@@ -32,7 +32,7 @@ test.each([
 
 test('limits, caches and a default that is spelled out are no obstacle', async () => {
   const config = { 'limits.cpu': '2', 'security.secureboot': 'true', 'security.iommu': 'false' };
-  const changed = { config, disks: [{ ...root, cache: 'unsafe' as const }] };
+  const changed = { config, tpms: [], disks: [{ ...root, cache: 'unsafe' as const }] };
   await noteSettings(folder, started);
   await expect(refusePendingChanges(folder, changed)).resolves.toBeUndefined();
   expect(checkSavedSettings(settingsOf(started), changed)).toEqual(['limits.cpu']);

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { wantsConfigByVirtiofs } from '../devices/shared-directories.js';
 
-type Spec = Pick<InstanceSpec, 'config' | 'disks' | 'tpms'>;
+type Spec = Pick<VmSpec, 'config' | 'disks' | 'tpms'>;
 
 /** Digests of the values, by the name that users read. */
 export type StartSettings = Readonly<Record<string, string>>;
@@ -23,7 +23,7 @@ const FILE = 'start-settings.json';
 /** A running machine follows these, and so does one whose memory was restored. */
 const LIMITS = ['limits.cpu', 'limits.memory'];
 
-export function settingsOf({ config, disks = [], tpms = [] }: Spec): StartSettings {
+export function settingsOf({ config, disks, tpms }: Spec): StartSettings {
   const root = disks.find(({ isOwn }) => isOwn === true);
   const values = {
     'security.secureboot': isTrueOrEmpty(config['security.secureboot']),

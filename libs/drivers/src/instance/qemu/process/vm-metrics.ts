@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
-import type { InstanceFigures, InstanceSpec } from '../../driver.js';
+import type { InstanceFigures } from '../../capabilities/measuring.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { cpuSeconds, hostState, type SeenVm } from './vm-state.js';
 import { deviceId } from '../options/qemu-names.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
@@ -49,7 +50,7 @@ export async function hostFigures(monitor: QmpClient, machine: SeenVm): Promise<
   };
 }
 
-const disksOf = ({ disks = [] }: InstanceSpec, blocks: readonly BlockStatistics[]): InstanceFigures['disks'] =>
+const disksOf = ({ disks }: VmSpec, blocks: readonly BlockStatistics[]): InstanceFigures['disks'] =>
   disks.flatMap(({ device }) => {
     const stats = blocks.find(({ qdev }) => qdev?.split('/').includes(deviceId(device)))?.stats;
     if (stats === undefined) return [];

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/if-present.js';
 import { inspectProcess, type ProcessIdentity, startDetached } from '../../../host/detached.js';
-import type { DiskSpec } from '../../disk.js';
-import type { InstanceSpec } from '../../driver.js';
+import type { DiskSpec } from '../../spec/disk.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
 import { requireLease } from '../../lease/member-lease.js';
 import { writeRunRecord } from '../../run-record.js';
 import { configText } from '../options/config-sections.js';
@@ -90,13 +90,13 @@ export interface StartedVm {
  * Starts QEMU with the guest's processors still standing, and records it at once: what a daemon leaves behind that dies now is found.
  * @throws Fault. The caller cleans up.
  */
-export async function startVm(paths: QemuPaths, spec: InstanceSpec, parts: StartParts): Promise<StartedVm> {
+export async function startVm(paths: QemuPaths, spec: VmSpec, parts: StartParts): Promise<StartedVm> {
   const files = filesOf(paths, spec.key);
   const { host, agent, nics, functions, shares, tpm, layout } = parts;
   // QEMU serves the agent's files with its own rights; the guest lets only its root see them.
   if (agent !== undefined) await giveToQemu(agent.folder);
   const disks: ReadyDisk[] = [];
-  for (const disk of spec.disks ?? []) disks.push(await readyDisk(disk, await discOf(disk, spec, files, agent?.folder)));
+  for (const disk of spec.disks) disks.push(await readyDisk(disk, await discOf(disk, spec, files, agent?.folder)));
   const plan: QemuPlan = {
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
     ...{ hardware: parts.hardware, configSocket: parts.configSocket, deviceModels: host.deviceModels },
@@ -124,7 +124,7 @@ export async function startVm(paths: QemuPaths, spec: InstanceSpec, parts: Start
 }
 
 /** Empty folders for a start, and nothing that could be taken for this run's. */
-export async function prepareDirectories(paths: QemuPaths, spec: InstanceSpec): Promise<void> {
+export async function prepareDirectories(paths: QemuPaths, spec: VmSpec): Promise<void> {
   const files = filesOf(paths, spec.key);
   await mkdir(files.folder, { recursive: true, mode: 0o700 });
   await mkdir(files.logs, { recursive: true, mode: 0o700 });
@@ -147,12 +147,12 @@ export function reasonIn(stderr: string): string {
 
 /** For a machine that runs: disks whose source is to be made are made. */
 export const readyWhileRunning =
-  (paths: QemuPaths, spec: InstanceSpec) =>
+  (paths: QemuPaths, spec: VmSpec) =>
   async (disk: DiskSpec): Promise<ReadyDisk> =>
     readyDisk(disk, await discOf(disk, spec, filesOf(paths, spec.key), join(spec.volumePath, 'config')));
 
 /** @returns Undefined for a disk that there is. */
-async function discOf(disk: DiskSpec, spec: InstanceSpec, files: VmFiles, agentFolder: string | undefined): Promise<string | undefined> {
+async function discOf(disk: DiskSpec, spec: VmSpec, files: VmFiles, agentFolder: string | undefined): Promise<string | undefined> {
   if ('path' in disk.source) return undefined;
   return makeIso(disk.source.made, { spec, runFolder: files.folder, agentFolder });
 }

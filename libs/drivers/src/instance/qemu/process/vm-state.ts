@@ -1,6 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import type { InstanceState, InstanceStateNetwork } from '@incus/api/instances/instance-state.js';
-import type { InstanceHandle, InstanceSpec, NicSpec } from '../../driver.js';
+import type { InstanceHandle } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import type { VmNicSpec } from '../../spec/nic.js';
 
 /** Of the clock in /proc, on every Linux that Debian runs on. */
 const TICKS_PER_SECOND = 100;
@@ -10,7 +12,7 @@ const UNKNOWN_PROCESSES = -1;
 
 /** A running machine, and what its times count from. */
 export interface SeenVm {
-  readonly spec: InstanceSpec;
+  readonly spec: VmSpec;
   readonly handle: InstanceHandle;
   readonly startTicks: string;
   readonly memoryBytes: number;
@@ -44,7 +46,7 @@ export function cpuSeconds(stat: string): number {
 export const cpuNanoseconds = (stat: string): number => Math.round(cpuSeconds(stat) * 1e9);
 
 /** Seen from the guest: what its host side received it has sent. */
-async function networkOf({ hostName, hwaddr }: NicSpec): Promise<InstanceStateNetwork> {
+async function networkOf({ hostName, hwaddr }: VmNicSpec): Promise<InstanceStateNetwork> {
   // Best effort: sysfs answers ENOENT, ENODEV or EINVAL for an interface that is being removed.
   const read = async (file: string): Promise<string> =>
     hostName === '' ? '' : (await readFile(`/sys/class/net/${hostName}/${file}`, 'utf8').catch(() => '')).trim();
@@ -70,7 +72,7 @@ async function networkOf({ hostName, hwaddr }: NicSpec): Promise<InstanceStateNe
 }
 
 /** A guest does not know what the host calls its interfaces. */
-export function namedForHost(found: InstanceState['network'], { nics }: Pick<InstanceSpec, 'nics'>): InstanceState['network'] {
+export function namedForHost(found: InstanceState['network'], { nics }: Pick<VmSpec, 'nics'>): InstanceState['network'] {
   const hostNameOf = (hwaddr: string): string => nics.find((nic) => nic.hwaddr.toLowerCase() === hwaddr.toLowerCase())?.hostName ?? '';
   return Object.fromEntries(
     Object.entries(found ?? {}).map(([name, network]) => [name, { ...network, host_name: hostNameOf(network.hwaddr) }]),

@@ -3,8 +3,8 @@ import { basename, join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../../../host/if-present.js';
-import type { InstanceSpec } from '../../../driver.js';
-import type { Nvram } from '../../../nvram.js';
+import type { VmSpec } from '../../../spec/instance-spec.js';
+import type { Nvram } from '../../../capabilities/nvram.js';
 import { NVRAM, prepareFirmware } from '../firmware.js';
 import { flushFile } from '../../../../disk/flush-file.js';
 import { damaged, readVariables, withVariables } from './variable-store.js';
@@ -15,14 +15,14 @@ const FLASH_BYTES_MAX = 64 * 1024 * 1024;
 const withoutUefi = (): Fault => invalid('The instance has no UEFI variables: security.csm or raw.qemu gives it a different firmware');
 
 /** The file that the next start will use. */
-async function preparedFile(spec: InstanceSpec): Promise<string> {
+async function preparedFile(spec: VmSpec): Promise<string> {
   const firmware = await prepareFirmware(spec);
   if (firmware?.kind !== 'uefi') throw withoutUefi();
   return firmware.nvram;
 }
 
 /** The file of a running machine, which must not be replaced. */
-async function fileInUse({ volumePath, config }: InstanceSpec): Promise<string> {
+async function fileInUse({ volumePath, config }: VmSpec): Promise<string> {
   const target = isTrue(config['security.csm']) ? undefined : await ifPresent(readlink(join(volumePath, NVRAM)));
   if (target === undefined) throw withoutUefi();
   return join(volumePath, basename(target));
@@ -36,7 +36,7 @@ async function readFlash(path: string): Promise<Buffer> {
 }
 
 /** UEFI variables in the flash image in the instance's volume. */
-export const nvramFile: Nvram = {
+export const nvramFile: Nvram<VmSpec> = {
   async read(spec, isRunning) {
     return readVariables(await readFlash(await (isRunning ? fileInUse(spec) : preparedFile(spec))));
   },

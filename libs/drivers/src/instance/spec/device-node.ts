@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { MountSpec } from './driver.js';
+import type { MountSpec } from './mount.js';
 import type { DeviceNode } from './made-source.js';
 
 /** Slashes become hyphens, hyphens two of them: a path as one name, as Incus writes it. */

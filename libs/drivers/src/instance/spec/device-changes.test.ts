@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { diskChanges, mountChanges } from './device-changes.js';
 import type { DiskSpec } from './disk.js';
-import type { MountSpec } from './driver.js';
+import type { ShareSpec } from './mount.js';
 
 const data: DiskSpec = {
   ...{ device: 'data', source: { path: '/data.img' }, kind: 'disk', readonly: false },
@@ -22,9 +22,9 @@ test('the root disk follows its limits, and keeps its name', () => {
 });
 
 test('a shared folder stays mounted when raw.idmap changes', () => {
-  const folder: MountSpec = {
+  const folder: ShareSpec = {
     ...{ device: 'source', source: '/srv', target: '/srv', readonly: false },
-    ...{ recursive: false, isFile: false, idmapped: false, options: [] },
+    recursive: false,
   };
   expect(mountChanges([folder], [{ ...folder, owners: [{ kind: 'both', hostId: 1000, containerId: 0, count: 1 }] }])).toEqual(NOTHING);
   expect(mountChanges([folder], [{ ...folder, readonly: true }]).removed).toEqual([folder]);

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
-import type { InstanceDriver, InstanceSpec } from './driver.js';
+import type { InstanceDriver } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
 
 /** An NBD server that only the daemon can reach. */
 export interface NbdServer {
@@ -17,17 +18,17 @@ export interface NbdExport {
 }
 
 /** Block access to disks by NBD, and dirty bitmaps on the disks of running machines. */
-export interface NbdAccess {
+export interface NbdAccess<Spec extends InstanceSpec = InstanceSpec> {
   /** Serves a raw disk that no machine uses, for one connection. */
   serveDisk(path: string, isWritable: boolean): Promise<NbdServer>;
   /**
    * Serves disks of a running machine read-only, all as they are at one moment, with their bitmaps. Devices that the machine does not
    * have as disks are left out. A machine has one server at a time: the caller closes one before it asks for the next.
    */
-  serveSnapshot(spec: InstanceSpec, exports: readonly NbdExport[]): Promise<NbdServer>;
-  bitmaps(spec: InstanceSpec, device: string): Promise<StorageVolumeBitmap[]>;
-  addBitmap(spec: InstanceSpec, device: string, bitmap: Omit<StorageVolumeBitmapsPost, 'persistent'>): Promise<void>;
-  removeBitmap(spec: InstanceSpec, device: string, name: string): Promise<void>;
+  serveSnapshot(spec: Spec, exports: readonly NbdExport[]): Promise<NbdServer>;
+  bitmaps(spec: Spec, device: string): Promise<StorageVolumeBitmap[]>;
+  addBitmap(spec: Spec, device: string, bitmap: Omit<StorageVolumeBitmapsPost, 'persistent'>): Promise<void>;
+  removeBitmap(spec: Spec, device: string, name: string): Promise<void>;
 }
 
 export const hasNbd = (driver: InstanceDriver): driver is InstanceDriver & { readonly nbd: NbdAccess } => 'nbd' in driver;

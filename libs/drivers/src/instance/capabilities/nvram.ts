@@ -1,5 +1,6 @@
 import { requireGuid } from '@incus/api/instances/uefi-guids.js';
-import type { InstanceDriver, InstanceSpec } from './driver.js';
+import type { InstanceDriver } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
 
 export interface UefiVariable {
   /** In lower case. */
@@ -15,13 +16,13 @@ export interface UefiVariable {
 }
 
 /** The UEFI variables of virtual machines. The caller keeps a stopped machine from starting during a call. */
-export interface Nvram {
+export interface Nvram<Spec extends InstanceSpec = InstanceSpec> {
   /** A stopped machine without variables gets the firmware's defaults. @throws Fault `invalid` without UEFI, or for a damaged store */
-  read(spec: InstanceSpec, isRunning: boolean): Promise<UefiVariable[]>;
+  read(spec: Spec, isRunning: boolean): Promise<UefiVariable[]>;
   /** Replaces all variables of a stopped machine atomically. @throws Fault `invalid` when they do not fit */
-  write(spec: InstanceSpec, variables: readonly UefiVariable[]): Promise<void>;
+  write(spec: Spec, variables: readonly UefiVariable[]): Promise<void>;
   /** Gives a stopped machine the firmware's defaults. */
-  reset(spec: InstanceSpec): Promise<void>;
+  reset(spec: Spec): Promise<void>;
 }
 
 export const hasNvram = (driver: InstanceDriver): driver is InstanceDriver & { readonly nvram: Nvram } => 'nvram' in driver;

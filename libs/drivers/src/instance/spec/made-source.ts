@@ -10,10 +10,17 @@ export interface DeviceNode {
   readonly gid: number;
 }
 
-/** Something mounted that is not there as it is, but made on the host for one instance. */
+/** `path` below `directory`. A symbolic link that leads out of `directory` is an error, even one that is created after validation. */
+export interface Subdirectory {
+  readonly kind: 'part';
+  readonly directory: string;
+  readonly path: string;
+  readonly withMounts?: boolean;
+}
+
+/** The source of a mount that the driver creates on the host for one instance. */
 export type MadeSource =
   | ({ readonly kind: 'node' } & DeviceNode)
-  /** What `path` leads to below `directory`; a link that leads out of it is an error, whenever it was put there. */
-  | { readonly kind: 'part'; readonly directory: string; readonly path: string; readonly withMounts?: boolean }
+  | Subdirectory
   /** The file system on a block device of the host. */
   | { readonly kind: 'filesystem'; readonly blockDevice: string; readonly readonly: boolean };

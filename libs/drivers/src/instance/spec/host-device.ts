@@ -1,3 +1,5 @@
+import type { NicSpec, VirtualFunctionSpec } from './nic.js';
+
 /** A USB device of the host that a virtual machine gets. */
 export interface UsbSpec {
   readonly device: string;
@@ -5,20 +7,6 @@ export interface UsbSpec {
   readonly place: string;
   /** Its device file. */
   readonly path: string;
-}
-
-/** An interface that is one of the virtual functions (SR-IOV) of a card. */
-export interface VirtualFunctionSpec {
-  /** Interface of the card. */
-  readonly parent: string;
-  /** The card adds and removes its tag; 0: none. */
-  readonly vlan: number;
-  /** It sends with no other MAC address than its own. */
-  readonly isFiltered: boolean;
-  /** It may change its MAC address, and receive all packets. Default: as the card has it. */
-  readonly isTrusted?: boolean;
-  /** A virtual machine drives it, and finds its MAC address on the card. */
-  readonly isPassed?: boolean;
 }
 
 /**
@@ -37,21 +25,15 @@ export interface PciSpec {
   readonly hwaddr?: string;
 }
 
-/** What a machine has of the host, as far as its spec says. */
+/** The parts of a VM's spec that can name hardware of the host. */
 interface Hardware {
-  readonly usbs?: readonly UsbSpec[];
-  readonly pcis?: readonly PciSpec[];
-  readonly nics: readonly {
-    readonly device: string;
-    readonly kind: string;
-    readonly parent: string | undefined;
-    readonly virtualFunction?: VirtualFunctionSpec;
-    readonly hwaddr: string;
-  }[];
+  readonly usbs: readonly UsbSpec[];
+  readonly pcis: readonly PciSpec[];
+  readonly nics: readonly Pick<NicSpec, 'device' | 'kind' | 'parent' | 'virtualFunction' | 'hwaddr'>[];
 }
 
 /** Everything from the host's PCI bus, network interfaces included. */
-export const pciSpecs = ({ pcis = [], nics }: Omit<Hardware, 'usbs'>): PciSpec[] => [
+export const pciSpecs = ({ pcis, nics }: Omit<Hardware, 'usbs'>): PciSpec[] => [
   ...pcis,
   ...nics
     .filter(({ kind }) => kind === 'physical')
@@ -62,4 +44,4 @@ export const pciSpecs = ({ pcis = [], nics }: Omit<Hardware, 'usbs'>): PciSpec[]
 ];
 
 /** A device that ties the guest to this host, and to its running process. */
-export const boundDevice = (spec: Hardware): string | undefined => [...(spec.usbs ?? []), ...pciSpecs(spec)][0]?.device;
+export const boundDevice = (spec: Hardware): string | undefined => [...spec.usbs, ...pciSpecs(spec)][0]?.device;

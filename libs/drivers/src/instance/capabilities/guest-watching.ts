@@ -1,5 +1,6 @@
-import type { InstanceDriver, InstanceSpec } from './driver.js';
-import type { GuestProblem, MemoryShortfall } from './guest-reports.js';
+import type { InstanceDriver, InstanceRef } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
+import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
 
 /** Ability to resume a halted guest, and to see whether it follows its limits. */
 export interface GuestWatching {
@@ -11,7 +12,7 @@ export interface GuestWatching {
    * Tells the guest the size that a disk has on the host. A call before the disk grows tests whether that will work.
    * @returns False when the disk cannot be resized while the guest runs.
    */
-  announceDiskSize(ref: Pick<InstanceSpec, 'id' | 'key'>, device: string, path: string): Promise<boolean>;
+  announceDiskSize(ref: InstanceRef, device: string, path: string): Promise<boolean>;
 }
 
 export const watchesGuests = (driver: InstanceDriver): driver is InstanceDriver & GuestWatching => 'resumeHalted' in driver;

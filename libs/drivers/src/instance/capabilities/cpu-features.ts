@@ -1,4 +1,5 @@
-import type { InstanceDriver, InstanceSpec } from './driver.js';
+import type { InstanceDriver } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
 
 /** What a server can give to the CPUs of its VMs. Members send this to each other. */
 export interface HostCpu {

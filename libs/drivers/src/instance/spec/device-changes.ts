@@ -1,6 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from './disk.js';
-import type { MountSpec, NicSpec } from './driver.js';
+import type { HostPathSpec } from './mount.js';
+import type { NicSpec, VmNicSpec } from './nic.js';
 
 /** Devices of two specs of one instance, compared by what a running instance can tell. */
 export interface DeviceChanges<T> {
@@ -22,16 +23,16 @@ export function replacements<T>(
 }
 
 /** Removed deepest first, added in the order given. New owners apply at the next start: the guest would lose its mount. */
-export function mountChanges(before: readonly MountSpec[], after: readonly MountSpec[]): DeviceChanges<MountSpec> {
+export function mountChanges<T extends HostPathSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {
   const { removed, added } = replacements(before, after, (mount) => JSON.stringify({ ...mount, owners: undefined }));
   return { removed: removed.toSorted((a, b) => depth(b) - depth(a)), added, adjusted: [] };
 }
 
-const depth = (mount: MountSpec): number => mount.target.split('/').length;
+const depth = (mount: HostPathSpec): number => mount.target.split('/').length;
 
 /** An interface is another one when its name, pair or address changes; bridge, MTU and routes are set on the one there. */
-export function nicChanges(before: readonly NicSpec[], after: readonly NicSpec[]): DeviceChanges<NicSpec> {
-  const same = (a: NicSpec, b: NicSpec): boolean =>
+export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {
+  const same = (a: T, b: T): boolean =>
     a.device === b.device &&
     a.kind === b.kind &&
     a.bus === b.bus &&

@@ -1,0 +1,13 @@
+import type { Duplex } from 'node:stream';
+import type { InstanceDriver } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
+
+/** Ability to show an instance's screen. */
+export interface GraphicalConsole {
+  /** A connection that speaks SPICE. A client opens several for one session. */
+  openScreen(spec: InstanceSpec): Promise<Duplex>;
+  /** What it shows now, as PNG. */
+  takeScreenshot(spec: InstanceSpec): Promise<Buffer>;
+}
+
+export const hasScreen = (driver: InstanceDriver): driver is InstanceDriver & GraphicalConsole => 'openScreen' in driver;

@@ -1,0 +1,58 @@
+import type { InstanceDriver, InstanceHandle } from '../driver.js';
+import type { InstanceSpec } from '../spec/instance-spec.js';
+
+/** Counters of a network interface as the instance sees it. */
+export interface NetworkFigures {
+  readonly device: string;
+  readonly receivedBytes: number;
+  readonly receivedPackets: number;
+  readonly receivedErrors: number;
+  readonly receivedDropped: number;
+  readonly sentBytes: number;
+  readonly sentPackets: number;
+  readonly sentErrors: number;
+  readonly sentDropped: number;
+}
+
+/** What a running instance uses and has used, for the metrics endpoint. Sizes in bytes. */
+export interface InstanceFigures {
+  readonly cpus: number;
+  /** By what the processor did, such as `user` and `system`; virtual machines know more kinds. */
+  readonly cpuSeconds: readonly { readonly cpu: string; readonly mode: string; readonly seconds: number }[];
+  /** By the name that the contract's series have, such as `MemTotal`. */
+  readonly memoryBytes: Readonly<Record<string, number>>;
+  readonly oomKills: number;
+  readonly disks: readonly {
+    readonly device: string;
+    readonly readBytes: number;
+    readonly reads: number;
+    readonly writtenBytes: number;
+    readonly writes: number;
+  }[];
+  readonly filesystems: readonly {
+    readonly device: string;
+    readonly type: string;
+    readonly mountpoint: string;
+    readonly sizeBytes: number;
+    readonly freeBytes: number;
+    readonly availableBytes: number;
+  }[];
+  readonly networks: readonly NetworkFigures[];
+  readonly processes: number;
+}
+
+/** A running instance to be measured. */
+export interface MeasuredInstance<Spec extends InstanceSpec = InstanceSpec> {
+  readonly spec: Spec;
+  readonly handle: InstanceHandle;
+  /** What it has mounted, by the path on the host; the root file system with `/` as its mount point. */
+  readonly filesystems: readonly { readonly source: string; readonly mountpoint: string }[];
+}
+
+/** Ability to measure many instances in one go. */
+export interface Measuring {
+  /** @returns By the instance's id, without those that ended meanwhile. */
+  measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>>;
+}
+
+export const canMeasure = (driver: InstanceDriver): driver is InstanceDriver & Measuring => 'measure' in driver;

@@ -1,0 +1,38 @@
+import type { Duplex, Readable, Writable } from 'node:stream';
+
+export interface ExecRequest {
+  readonly command: readonly string[];
+  /** Everything the command gets, but for `container=lxc`, which containers add where it is not set. */
+  readonly environment: Readonly<Record<string, string>>;
+  readonly user: number;
+  readonly group: number;
+  readonly cwd: string;
+  /** With a terminal: its size. Without: three separate streams. */
+  readonly terminal: { readonly width: number; readonly height: number } | undefined;
+  /**
+   * Files that a command without a terminal appends its output to, also what it leaves running; it then has no stdin, and the
+   * session's streams stay empty. Default: the session's streams.
+   */
+  readonly output?: { readonly stdout: string; readonly stderr: string };
+}
+
+/** A command running inside an instance. Its streams end with it, complete, even if processes that it left running hold them. */
+export interface ExecSession {
+  /** Terminal input, or stdin. Ending it closes the command's stdin. */
+  readonly stdin: Writable;
+  /** Terminal output, or stdout. */
+  readonly stdout: Readable;
+  /** Undefined with a terminal. */
+  readonly stderr: Readable | undefined;
+  /** Exit status of the command: 126 not executable, 127 not found, 128+N killed by signal N. */
+  readonly exited: Promise<number>;
+  resize(width: number, height: number): void;
+  signal(number: number): void;
+}
+
+export interface ConsoleSession {
+  readonly stream: Duplex;
+  readonly closed: Promise<void>;
+  resize(width: number, height: number): void;
+  close(): void;
+}

@@ -1,0 +1,74 @@
+import type { DiskLimits, DiskSpec } from './disk.js';
+import type { PciSpec, UsbSpec } from './host-device.js';
+import type { IdRange } from './id-range.js';
+import type { MountSpec, ShareSpec } from './mount.js';
+import type { NicSpec, VmNicSpec } from './nic.js';
+import type { ProxySpec } from './proxy.js';
+
+/** Everything a driver needs to run one instance. The daemon builds it from the store; drivers read nothing else. */
+export type InstanceSpec = ContainerSpec | VmSpec;
+
+export type InstanceType = InstanceSpec['type'];
+
+/** The fields that containers and VMs have in common. */
+export interface CommonSpec {
+  readonly id: number;
+  readonly uuid: string;
+  readonly project: string;
+  readonly name: string;
+  /** Name on disk and for the driver: `name` in the default project, else `project_name`. */
+  readonly key: string;
+  /** The kernel's name for it: x86_64, aarch64, i686, … */
+  readonly architecture: string;
+  /** Directory of the instance's volume. */
+  readonly volumePath: string;
+  /** The expanded configuration, volatile keys included. */
+  readonly config: Readonly<Record<string, string>>;
+  readonly proxies: readonly ProxySpec[];
+  /**
+   * Set for an instance that other members may start when this member is lost. It runs only while the member's lease is valid,
+   * and starts only under the lease that the member held when it last knew that it owns the instance. See `MemberLease`.
+   */
+  readonly leaseEpoch?: string | undefined;
+}
+
+export interface ContainerSpec extends CommonSpec {
+  readonly type: 'container';
+  readonly init: InitSpec;
+  readonly privileged: boolean;
+  /** Empty when privileged. */
+  readonly idmap: readonly IdRange[];
+  readonly rootfsPath: string;
+  readonly rootReadonly: boolean;
+  /** Directories, files and device nodes, in mount order. */
+  readonly mounts: readonly MountSpec[];
+  readonly nics: readonly NicSpec[];
+  /** I/O limits, each for the block device that holds a path of the host. */
+  readonly limited: readonly { readonly path: string; readonly limits: DiskLimits }[];
+  /** ZFS datasets that are delegated to the container. */
+  readonly datasets: readonly string[];
+}
+
+/**
+ * The first process of a container. A system container runs `/sbin/init` as root, so only its environment varies. The entry point of
+ * an application container (command, working directory, user) belongs here, too.
+ */
+export interface InitSpec {
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+export interface VmSpec extends CommonSpec {
+  readonly type: 'virtual-machine';
+  /** The root disk comes first. */
+  readonly disks: readonly DiskSpec[];
+  /** Directories of the host that the guest mounts. */
+  readonly mounts: readonly ShareSpec[];
+  readonly nics: readonly VmNicSpec[];
+  /** Names of the TPM devices. */
+  readonly tpms: readonly string[];
+  /** USB and PCI passthrough. */
+  readonly usbs: readonly UsbSpec[];
+  readonly pcis: readonly PciSpec[];
+  /** The CPU to boot with, in QEMU's names: a model such as `kvm64`, and flags such as `avx2` or `-svm`. Default: the host's CPU. */
+  readonly cpuModel?: { readonly baseline: string; readonly flags: readonly string[] };
+}
