@@ -42,7 +42,7 @@ interface Options {
   readonly isSure: boolean;
   readonly isForced: boolean;
   readonly ignoresVersion: boolean;
-  /** Of a cluster, and not the one on which the takeover was begun. */
+  /** `--cluster-member`: a different member makes the plan. */
   readonly isOther: boolean;
 }
 
@@ -92,7 +92,7 @@ export async function runTakeover(args: readonly string[], settings: Settings): 
 
 /** @throws Fault `conflict`: the command runs already */
 function prepareProcess(dir: string): void {
-  // Containers have to get through the folders that we make, and through those of a source that we start again.
+  // Containers have to traverse the directories that we create, and those of a source that we restart.
   process.umask(0o022);
   // A terminal or pipe that has closed must not end the command between two steps.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
@@ -100,7 +100,7 @@ function prepareProcess(dir: string): void {
   if (!tryLock(openSync(dir, 'r'))) throw new Fault('conflict', 'Another lxd-to-incus is running. Wait until it has ended');
 }
 
-/** Beside the helper program: packages and builds have the same tree. */
+/** Found from the sidecar's path: packages and builds have the same layout. */
 const ownProgram = ({ paths }: Settings): string => {
   const folder = dirname(paths.sidecar);
   return join(folder.endsWith('.build/native') ? join(folder, '../..') : folder, 'bin/incusd');
@@ -142,7 +142,7 @@ function interruptBy(...signals: readonly NodeJS.Signals[]): AbortSignal {
 }
 
 function checkVersion({ kind, version, label }: SourceServer, isIgnored: boolean): void {
-  // One that does not run does not say: what it stores tells as much.
+  // A stopped source does not report its version; its tables decide.
   if (version === '') return;
   const { from, to } = VERSIONS[kind];
   const [major = 0, minor = 0] = version.split('.').map(Number);

@@ -23,7 +23,7 @@ export async function dryRun(
   source: SourceServer,
 ): Promise<{ readonly findings: readonly Finding[]; readonly content: readonly string[] }> {
   const { global, local } = await readSource(source);
-  // Only root may enter it: the database has secrets.
+  // Only root may enter this directory: the database has secrets.
   const folder = mkdtempSync(join(tmpdir(), 'incus-takeover-'));
   const file = join(folder, 'look.db');
   const { paths } = site;

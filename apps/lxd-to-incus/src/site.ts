@@ -8,7 +8,7 @@ import { type SourceServer } from './host/source-server.js';
 
 import { sourceMembers } from '@incus/db/takeover/members.js';
 
-/** The only server of a database that is in no cluster. */
+/** The id of a standalone server. */
 export const ALONE_ID = 1;
 
 export interface SourceDatabases {
@@ -24,7 +24,7 @@ export function close({ global, local }: SourceDatabases): void {
 /** Signals of the operator. */
 export interface Interrupts {
   readonly first: AbortSignal;
-  /** Aborts at the first one after this call. */
+  /** Returns a signal that aborts at the next interrupt. */
   readonly next: () => AbortSignal;
 }
 

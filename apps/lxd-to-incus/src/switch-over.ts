@@ -117,7 +117,7 @@ export class SwitchOver {
     await stopInstances(clientOf(daemon), journal.current.ran);
     const wait = (missing: readonly string[]): void => this.site.tell(`Waiting for the instances of ${missing.join(', ')}`);
     if (isDriver) {
-      // The others go on when this member says that it has stopped, too.
+      // The other members continue when this one reports that it has stopped, too.
       await round.everybodyIs('stopped', wait, [source.member]);
       const overlays = await takeOverlays(this.site.dir, source.kind, global, local, member);
       await round.report({ ...place, stage: 'stopped', overlays });
@@ -165,7 +165,7 @@ export class SwitchOver {
     const overlays = plan === undefined ? await readOverlays(source.kind, before.global, before.local) : [];
     if (source.daemon !== undefined) {
       step(`Stopping ${source.label} and its instances`);
-      // Those of a cluster have stopped: see agree().
+      // In a cluster, agree() has stopped them.
       if (plan === undefined) await stopInstances(clientOf(source.daemon), journal.current.ran);
       interrupted.throwIfAborted();
     }
@@ -173,7 +173,7 @@ export class SwitchOver {
     const stoppedAt = Date.now();
     if (source.daemon !== undefined) await stopDaemon(source.daemon);
     if (source.daemon !== undefined && source.daemon.snap !== '') await unmountPoolsOfSnap(source.daemon.snap, source.dir);
-    // A client may have had it started again before its socket was closed.
+    // A client may have restarted the source by socket activation.
     refuseOrphans(source.label, source.dir);
     const { ownDaemon, ran } = journal.current;
     if (ownDaemon !== undefined) await stopDaemon(ownDaemon);
@@ -188,7 +188,7 @@ export class SwitchOver {
     moveOldBackups(journal, global, this.site.dir);
     await createStateTree(this.site.paths);
 
-    // Those of a cluster are taken: see agree().
+    // In a cluster, agree() has removed them from OVN.
     if (plan === undefined) await takeOverlays(this.site.dir, source.kind, global, before.local);
     step('Writing the database');
     const file = this.site.takenFile;
@@ -230,7 +230,7 @@ export class SwitchOver {
   }
 }
 
-/** What the source's daemon wrote when it stopped; undefined: it wrote nothing. */
+/** The database that the source wrote when it stopped, if it wrote one. */
 function finalDatabase(dir: string, stoppedAt: number): SourceDatabase | undefined {
   const path = join(dir, 'database/global/db.bin');
   const written = Math.max(...['', '-wal'].map((suffix) => statSync(`${path}${suffix}`, { throwIfNoEntry: false })?.mtimeMs ?? 0));

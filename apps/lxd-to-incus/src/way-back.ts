@@ -40,15 +40,15 @@ export class WayBack {
   }
 
   /**
-   * Restores the source as it was. Continues where an earlier call was interrupted.
-   * @param nextInterrupt Where signals do not end the process: ends the wait for the other members.
-   * @throws Fault `conflict`: there is something that the source never had, which would be lost to it
+   * Restores the source, or resumes an interrupted restore.
+   * @param nextInterrupt Ends the wait for the other members, where signals do not end the process.
+   * @throws Fault `conflict`: objects were created or moved since the takeover, and the source would lose them
    */
   async restore({ isForced }: { readonly isForced: boolean }, nextInterrupt?: Interrupts['next']): Promise<void> {
     const journal = this.journal();
     const { stage, sourceDaemon, ownDaemon, source, sourceDir, nodeId = ALONE_ID } = journal.current;
     if (stage === 'starting' || stage === 'taken') await this.stopOwnDaemon(journal, isForced);
-    // It was told to stop, and may be on its way: one that answers now could be gone in a moment.
+    // The source was told to stop. Even if it answers now, it may exit in a moment.
     const isStopping = stage === 'moving' && journal.current.steps.length === 0 && sourceDaemon !== undefined;
     if (isStopping && (await runningDaemon(sourceDaemon.socket, [])) !== undefined) await stopDaemon(sourceDaemon);
     journal.change({ stage: 'returning' });
@@ -149,7 +149,7 @@ export class WayBack {
     return found;
   }
 
-  /** Some files may have the one kind of owners and some the other: all of them get the same before the source has them again. */
+  /** Completes an interrupted change of owners, so that the source does not get trees with mixed owners. */
   private async finishShift(journal: TakeoverJournal): Promise<void> {
     const { shifted, isShifted, isShiftedBack, arePoolsReleased } = journal.current;
     if (shifted.length === 0 || arePoolsReleased === true) return;

@@ -137,12 +137,12 @@ const putOf = ({ roles, failure_domain, description, config, groups }: ClusterMe
   groups,
 });
 
-/** What a member is told by the others. */
+/** Calls from other members. */
 @Controller()
 export class LeaveController {
   constructor(@Inject(ClusterLeave) private readonly leaving: ClusterLeave) {}
 
-  /** Answers when this server is one of its own again. */
+  /** Answers when this server is standalone again. */
   @Serves('leave')
   async leave(@CallerOf caller: Caller): Promise<AnswerTo<'leave'>> {
     await this.leaving.run(caller);
@@ -150,7 +150,7 @@ export class LeaveController {
   }
 }
 
-/** What a machine asks that wants to become a member. It is a stranger: its token is all it has. */
+/** Calls from a server that wants to join. It is untrusted, and authenticates by its join token. */
 @Controller()
 export class AdmissionController {
   constructor(
@@ -174,7 +174,7 @@ export class AdmissionController {
     return sync(await this.admission.withdraw(member, shownBy(request)));
   }
 
-  /** Asked by a member that may not know that it was removed: then it is told, and that needs no trust. */
+  /** Needs no trust: a member may not know that it was removed, and learns it here. */
   @Serves('renewLog')
   async renewLog({ member }: RequestOf<'renewLog'>, @HttpRequest request: FastifyRequest): Promise<AnswerTo<'renewLog'>> {
     if (member === '') throw invalid('No member given');

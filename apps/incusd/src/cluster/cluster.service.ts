@@ -23,7 +23,7 @@ import { logAddressFor, type MemberLogs, MemberLogsOf } from './log/member-log.j
 import { memberKeysOf } from './members/member-keys.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 
-/** `/1.0/cluster`: whether this server is in a cluster, and its ways in and out. */
+/** `/1.0/cluster`: whether this server is clustered, and how it enables clustering or joins a cluster. */
 @Injectable()
 export class ClusterService {
   constructor(
@@ -76,7 +76,7 @@ export class ClusterService {
     });
   }
 
-  /** The group of one opens itself to others: what is in the database stays, the log goes on. */
+  /** Opens the single-member group to other members. The database and the log stay as they are. */
   private async bootstrap(undo: Undo, caller: Caller, name: string, address: string): Promise<void> {
     const { paths, hostName } = this.settings;
     const shared = await createCertificate(hostName);
@@ -107,13 +107,13 @@ export class ClusterService {
       becomeFirstNode(tx, this.thisMember.id, { name, address, ...ownVersion() }, identity);
       tx.emit(lifecycleEvent(caller, { action: 'cluster-enabled', path: ['cluster', name] }));
     });
-    // Nothing can fail any more: what follows only shows it.
+    // Nothing can fail from here on.
     this.local.updateConfig({ 'cluster.https_address': address });
     this.shown.replace(shared);
     this.https.renew();
   }
 
-  /** Where the other members will reach this one. @throws Fault `invalid` when nothing says so. */
+  /** The address at which the other members will reach this one. @throws Fault `invalid` if none is configured */
   private ownAddress(): string {
     const config = this.local.config();
     const text = config['cluster.https_address'] ?? config['core.https_address'] ?? '';

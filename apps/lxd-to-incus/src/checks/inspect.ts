@@ -32,7 +32,7 @@ import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm']);
 
 /**
- * What stands in the way, judged by the same code that judges requests: whatever this version learns is no obstacle any more.
+ * Finds obstacles with the code that validates requests, so that a feature stops being an obstacle as soon as the daemon has it.
  * @param file The converted database.
  */
 export async function inspect(file: string, server: SourceServer, paths: Paths, drivers: Drivers, nodeId: number): Promise<Finding[]> {
@@ -117,7 +117,7 @@ function networkFindings(view: View, { networks }: Drivers, member: string): Fin
   });
 }
 
-/** A key that is unknown here would have no effect, such as a restriction of a project, and would make every later change invalid. */
+/** An unknown key, such as a project restriction, would have no effect and would make every later change invalid. */
 function configFindings(view: View, { checks }: Drivers, nodeId: number): Finding[] {
   const pools = listStoragePools(view, nodeId).map(({ name }) => name);
   return [

@@ -5,7 +5,7 @@ import type { SourceServer } from '../host/source-server.js';
 /** Members of this group use our socket. */
 const OWN_GROUP = 'incus-admin';
 
-/** Users of the source's socket that are in another group here. */
+/** Finds users of the source's socket who are not in the group of ours. */
 export function socketUsers(kind: SourceServer['kind'], groups = readFileSync('/etc/group', 'utf8')): Finding[] {
   const membersOf = (group: string): string[] => new RegExp(`^${group}:[^:]*:\\d+:(.+)$`, 'm').exec(groups)?.[1]?.split(',') ?? [];
   const former = kind === 'lxd' ? 'lxd' : 'incus';

@@ -14,7 +14,7 @@ import { logAddressFor } from '@incus/incusd-app/cluster/log/member-log.js';
 import type { Paths } from '@incus/incusd-app/config/settings.js';
 import { type PlannedMember, sourceMembers } from '@incus/db/takeover/members.js';
 
-/** With this each member begins with the same database and the same log, and all of them are one cluster at once. */
+/** Gives all members the same database and the same log, so that they start as one cluster. */
 export interface ClusterPlan {
   readonly cluster: string;
   readonly members: readonly PlannedMember[];
@@ -22,9 +22,9 @@ export interface ClusterPlan {
   readonly database: string;
 }
 
-/** More of them would only slow the log down; the daemons choose better ones later. */
+/** More voters would only slow the log down. The daemons rebalance them later. */
 const VOTERS_MAX = 3;
-/** The database begins where its first log entry would be. */
+/** The log position of the first database. */
 const BASE = { index: 1, term: 1 };
 
 /** @throws Fault `precondition`: the source does not know the certificate of a member */

@@ -5,20 +5,20 @@ import type { KeptRow } from '../ovn/northbound-copy.js';
 import type { SourceSql } from '../host/source-server.js';
 import { decodeRoundValue, ROUND_SQL, ROUND_TABLE } from '@incus/db/takeover/source-statements.js';
 
-/** In this order. `stopped`: its instances. `leaving`: it has read all that it needs, so the source may lose its quorum. */
+/** In this order. `stopped`: the member's instances are stopped. `leaving`: it has read all it needs, so the source may lose its quorum. */
 const STAGES = ['ready', 'stopped', 'leaving'] as const;
 type MemberStage = (typeof STAGES)[number];
 
 export interface MemberReport {
   readonly stage: MemberStage;
-  /** State directories of the source and of ours, on that machine. */
+  /** The source's state directory and ours, on that server. */
   readonly from: string;
   readonly to: string;
-  /** What the source had in OVN, from the member that took it out of there. */
+  /** The source's OVN rows, from the member that removed them. */
   readonly overlays?: readonly KeptRow[];
 }
 
-/** An operator has to go from machine to machine. */
+/** The operator has to start the command on each server. */
 const WAIT_MS = 3_600_000;
 /** How long the source's database may be locked, or without a leader. */
 const RETRY_MS = 120_000;
@@ -81,7 +81,7 @@ export class ClusterRound {
       throw new Fault('conflict', 'Two members made a plan. Run "lxd-to-incus" on one member, and with --cluster-member on all others');
   }
 
-  /** @param tell Called with the missing members, whenever they change. @param but Members that may be behind. */
+  /** @param tell Called with the missing members whenever they change. @param but Members that are not waited for. */
   async everybodyIs(
     stage: MemberStage,
     tell: (missing: readonly string[]) => void,

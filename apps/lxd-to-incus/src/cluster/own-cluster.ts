@@ -13,7 +13,7 @@ const LOOK_MS = 250;
 
 const GO_BACK = 'run "lxd-to-incus --back" on all other members: the cluster and its networks of OVN work only as a whole';
 
-/** Our daemon answers so when its cluster has no quorum. */
+/** Our daemon answers 503 while its cluster has no quorum. */
 export const lacksQuorum = (error: unknown): boolean => error instanceof ApiError && error.status === 503;
 
 /** If true, this member's replica has all changes up to now. */
@@ -71,7 +71,7 @@ export async function awaitMembers(
   await until(areThere, WAIT_MS, () => `Members ${missing} did not come over`, LOOK_MS);
 }
 
-/** @param own Undefined: it does not answer. @throws Fault `precondition`: a member may have gone back, or may still have to */
+/** @param own Undefined if our daemon does not answer. @throws Fault `precondition`: a member may have restored the source, or have to */
 export async function requireAllMembers(own: DaemonPlace | undefined): Promise<void> {
   const refuse = (reason: string, advice: string): Fault =>
     new Fault('precondition', `Cannot commit: ${reason}. ${advice}. If a member went back to the source, ${GO_BACK}`);

@@ -10,7 +10,7 @@ import { continueFrom } from '@incus/incusd-app/cluster-log/restore-database.js'
 import type { Paths } from '@incus/incusd-app/config/settings.js';
 import { loadOrCreateCertificate } from '@incus/incusd-app/member/certificate.js';
 
-/** The next start of our daemon finds everything that the source had. */
+/** Installs the converted database for the next start of our daemon. */
 export async function adoptDatabase(paths: Paths, file: string, local: SourceDatabase, hostName: string): Promise<void> {
   mkdirSync(dirname(paths.database), { recursive: true, mode: 0o700 });
   const own = LocalStore.open(paths.localDatabase, Date.now());

@@ -179,7 +179,7 @@ test('LXD 4.0 has no groups of members, no content types, and its own name for t
   taken.close();
 });
 
-test('logins of LXD 5.21 do not become administrators, and its volumes lose their ids', () => {
+test('OIDC users of LXD 5.21 do not become administrators, and its volumes lose their ids', () => {
   const dump = `${LXD_4} ${VOLUMES}
     CREATE TABLE identities (id INTEGER PRIMARY KEY);
     INSERT INTO config VALUES (9, 'oidc.issuer', 'https://login.example.org');

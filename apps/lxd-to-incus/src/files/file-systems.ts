@@ -36,9 +36,9 @@ export const mountInTheWay = (path: string): Finding =>
     'Move its data to the file system around it, or to a pool with a source of its own, and unmount it',
   );
 
-/** Servers mount something at or below these themselves, and do so again when they start. */
+/** Paths at or below which the daemons mount something at every start. */
 const SERVER_MOUNTS = ['shmounts', 'devlxd', 'guestapi', 'machineapi', 'devices', 'run'];
-/** Their volumes are mounts. Of other pools a server mounts only the root. */
+/** Drivers whose volumes are mounts. Other drivers mount only the pool's root. */
 const MOUNTED_VOLUMES: ReadonlySet<unknown> = new Set(['zfs', 'lvm', 'lvmcluster', 'ceph', 'cephfs']);
 
 /** Mounts of the operator in a state directory: the takeover would unmount them, and nothing would mount them again. */
@@ -63,7 +63,7 @@ export async function fileSystemFindings(
   const [real, own] = [realpathSync(source.dir), realpathSync(dir)];
   const target = await renameTarget(real, dir);
   let mounted = await foreignMounts(real, databases.source);
-  // Ours may be a folder of the source's.
+  // Our state directory may be inside the source's.
   if (own !== real) mounted = [...mounted.filter((point) => !isWithin(point, target ?? own)), ...(await foreignMounts(own, databases.own))];
   const found = [...new Set(mounted)].map(mountInTheWay);
   if (target === undefined) {
@@ -79,7 +79,7 @@ export async function fileSystemFindings(
   return found;
 }
 
-/** Of those above a folder, the highest that a rename reaches. */
+/** The highest parent directory that a rename can reach. */
 async function highestFolder(folder: string): Promise<string> {
   const parent = dirname(folder);
   return parent !== folder && (await renameTarget(folder, parent)) === parent ? highestFolder(parent) : folder;

@@ -123,7 +123,7 @@ test.each(['before', 'after'] as const)('a takeover that is killed %s any of its
   expect(at).toBeGreaterThan(10);
 });
 
-test.each(['before', 'after'] as const)('so does a way back that is killed %s any of its notes', (when) => {
+test.each(['before', 'after'] as const)('--back can be repeated after it is killed %s any of its notes', (when) => {
   fill();
   const whole = files();
   for (let at = 1, isDone = false; !isDone; at += 1) {

@@ -22,18 +22,15 @@ import type { RunningInstance } from '@incus/db/takeover/running-instances.js';
 import type { ShiftedTree } from '../host/shifted-owners.js';
 import { TAKEOVER_DIRECTORY, takeoverDirectory, takeoverJournalPath } from '@incus/incusd-app/config/foreign-state.js';
 
-/**
- * Where a takeover is. `preparing`: the source runs as before. `moving` and `returning` have no daemon that could work with what is
- * there.
- */
+/** The stage of a takeover. `preparing`: the source still runs. In `moving` and `returning` neither daemon can use the files. */
 export type Stage = 'preparing' | 'moving' | 'starting' | 'taken' | 'returning';
 
-/** Something that was done to files. Safe to take back when it was not done, or twice. */
+/** A change to files. Undoing it is safe if it never happened, and safe to repeat. */
 export type FileStep =
   | { readonly kind: 'rename'; readonly from: string; readonly to: string }
-  /** A link to a stand-in, where a folder was. */
+  /** A link to a stand-in that replaces a directory. */
   | { readonly kind: 'create'; readonly path: string }
-  /** From here on our state directory was filled: whatever is in it goes when this is taken back. */
+  /** Our state directory was filled after this step. Undoing it empties the directory. */
   | { readonly kind: 'fill' };
 
 export interface TakeoverNote {
@@ -43,39 +40,39 @@ export interface TakeoverNote {
   readonly source: string;
   /** Its state directory. */
   readonly sourceDir: string;
-  /** Undefined: it did not run. */
+  /** Undefined if the source was stopped. */
   readonly sourceDaemon?: DaemonPlace | undefined;
-  /** Ours, as it ran before; undefined: it did not. */
+  /** Our daemon, if it ran before the takeover. */
   readonly ownDaemon?: DaemonPlace | undefined;
   readonly steps: readonly FileStep[];
-  /** Trees whose files get other owners, from before the first one does. */
+  /** Trees whose files get new owners. Recorded before the first file changes. */
   readonly shifted: readonly ShiftedTree[];
-  /** All of them have. */
+  /** All files have their new owners. */
   readonly isShifted: boolean;
-  /** On the way back: what the source leaves alone has its old owners again. */
+  /** For `--back`: the trees that the source does not shift have their old owners again. */
   readonly isShiftedBack?: boolean;
-  /** Files that have not, in words. */
+  /** Messages about files whose owners could not be restored. */
   readonly wrongOwners?: readonly string[];
   /** On the way back: the source can use its pools again. */
   readonly arePoolsReleased?: boolean;
   /** Instances that ran. */
   readonly ran: readonly RunningInstance[];
   readonly isClustered: boolean;
-  /** This server's key in the database, once its pools are opened here. */
+  /** This server's id in the database, once its pools are open. */
   readonly nodeId?: number;
-  /** Addresses of everything that was there, to tell what was made since. */
+  /** Names of all objects at the takeover, to detect those created since. */
   readonly content: readonly string[];
-  /** To tell what has moved since. */
+  /** Their pools and members, to detect moves since. */
   readonly places?: readonly Place[];
 }
 
-/** Their entries move one by one: pools that are made after the takeover do not go back. */
+/** Their entries move one by one, because pools created after the takeover must not move back. */
 export const POOL_DIRECTORIES = ['storage-pools', 'disks'];
 const LEFT_BEHIND = 'left-behind-';
 
 /**
- * What a takeover did so far, on disk before it is done: whoever is killed in the middle leaves enough to go back. One file, replaced
- * as a whole.
+ * Records each step of a takeover on disk before it happens, so that `--back` works after a crash at any point. The file is replaced
+ * atomically.
  */
 export class TakeoverJournal {
   private constructor(
@@ -103,7 +100,7 @@ export class TakeoverJournal {
     this.save();
   }
 
-  /** Notes the step, then does it. Nothing happens where there is nothing to move. */
+  /** Records the rename, then does it. Does nothing if `from` does not exist. */
   rename(from: string, to: string): void {
     if (!isPresent(from)) return;
     this.add({ kind: 'rename', from, to });
@@ -112,8 +109,8 @@ export class TakeoverJournal {
   }
 
   /**
-   * Moves a folder aside and puts a link to a stand-in with one file in its place.
-   * Both are noted in one step: a server that finds neither makes an empty database.
+   * Moves a directory aside, and replaces it by a link to a stand-in with one file. Both are recorded in one step, because a server that
+   * finds neither creates an empty database.
    */
   exchange(folder: string, aside: string, file: string, content: string): void {
     if (!existsSync(folder)) return;
@@ -129,7 +126,7 @@ export class TakeoverJournal {
     this.add({ kind: 'fill' });
   }
 
-  /** Takes back all steps, newest first. What is taken back is not noted any more, so that an interruption does no harm. */
+  /** Undoes all steps, newest first. Each leaves the journal once it is undone, so an interruption is safe. */
   undo(): void {
     for (let steps = this.note.steps; steps.length > 0; steps = this.note.steps) {
       const [last] = steps.slice(-1);
@@ -140,7 +137,7 @@ export class TakeoverJournal {
     }
   }
 
-  /** What was made since stays beside, until {@link end}. */
+  /** Moves newer files aside, where they stay until {@link end}. */
   private empty(): void {
     const after = join(takeoverDirectory(this.dir), 'after');
     mkdirSync(after, { recursive: true });
@@ -150,7 +147,7 @@ export class TakeoverJournal {
     }
   }
 
-  /** After {@link undo}: keeps the pools that were made since the takeover. @returns Their folder; undefined: there are none. */
+  /** After {@link undo}: keeps the pools created since the takeover. @returns Their directory, if there are any. */
   keepNewPools(): string | undefined {
     const after = join(takeoverDirectory(this.dir), 'after');
     if (!POOL_DIRECTORIES.some((name) => existsSync(join(after, name)) && readdirSync(join(after, name)).length > 0)) return undefined;
@@ -159,7 +156,7 @@ export class TakeoverJournal {
     return kept;
   }
 
-  /** Nothing can be taken back any more. What was kept for it goes, too. */
+  /** Deletes the journal and the files kept for `--back`. */
   end(): void {
     rmSync(takeoverJournalPath(this.dir), { force: true });
     rmSync(takeoverDirectory(this.dir), { recursive: true, force: true });
@@ -186,7 +183,7 @@ export class TakeoverJournal {
 export const namesIn = (dir: string): string[] =>
   readdirSync(dir).filter((name) => name !== TAKEOVER_DIRECTORY && name !== 'lost+found' && !name.startsWith(LEFT_BEHIND));
 
-/** Also a link that leads nowhere from its new place. */
+/** True for a dangling link, too. */
 const isPresent = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 
 function putBack(from: string, to: string): void {
@@ -205,7 +202,7 @@ function removeStandIn(path: string): void {
   rmSync(standIn(path), { recursive: true, force: true });
 }
 
-/** Folders without files: the source makes them even when it does not start. @returns Whether it is gone. */
+/** Removes a tree without files, which the source creates even if it fails to start. @returns Whether it is gone. */
 function removeEmpty(path: string): boolean {
   if (!lstatSync(path).isDirectory()) return false;
   if (!readdirSync(path).every((name) => removeEmpty(join(path, name)))) return false;

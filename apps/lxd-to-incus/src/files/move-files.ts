@@ -7,10 +7,10 @@ import { namesIn, POOL_DIRECTORIES, type TakeoverJournal } from './journal.js';
 import { TAKEN_OVER_PATCH } from '@incus/db/takeover/source-statements.js';
 import { instanceVolumes } from '@incus/db/takeover/source-volumes.js';
 
-/** What only the source can use, or what the daemon makes again. */
+/** Entries that only the source can use, or that our daemon creates again. */
 const SOURCE_OWN =
   /^(database.*|(containers|virtual-machines)(-snapshots)?|snapshots|devices|devlxd|guestapi|shmounts|security|logs|cache|run|.*\.socket(\.user)?)$/;
-/** As links they lead to custom volumes, and the daemon makes them again from the configuration. */
+/** These may be links to custom volumes, which our daemon creates again from its configuration. */
 const MAY_BE_VOLUMES = ['images', 'backups'];
 
 /** What moves as a whole: images, backups, networks, certificates, and files of the operator. @param dir Ours, which may be in `from`. */
@@ -23,7 +23,7 @@ const leadsToVolume = (path: string): boolean => lstatSync(path).isSymbolicLink(
 
 export const isWithin = (path: string, folder: string): boolean => join(path, '/').startsWith(join(folder, '/'));
 
-/** Puts everything in our state directory aside: an empty installation's, or that of the stock Incus whose place we take. */
+/** Moves the content of our state directory aside: an empty installation, or the stock Incus that is taken over. */
 export function setAside(journal: TakeoverJournal, dir: string): string {
   const aside = join(takeoverDirectory(dir), 'before');
   for (const name of namesIn(dir)) journal.rename(join(dir, name), join(aside, name));
@@ -35,14 +35,14 @@ export function setAside(journal: TakeoverJournal, dir: string): string {
 export const putUpSign = (journal: TakeoverJournal, dir: string): void =>
   journal.exchange(join(dir, 'database'), join(dir, 'database.before-takeover'), 'patch.local.sql', TAKEN_OVER_PATCH);
 
-/** Renames what we go on with: no file is copied, and each keeps its inode. */
+/** Moves the source's files by renames: nothing is copied, and each file keeps its inode. */
 export function moveFiles(journal: TakeoverJournal, from: string, dir: string): void {
   for (const folder of POOL_DIRECTORIES)
     for (const name of entriesOf(join(from, folder))) journal.rename(join(from, folder, name), join(dir, folder, name));
   for (const name of movedNames(realpathSync(from), dir)) journal.rename(join(from, name), join(dir, name));
 }
 
-/** LXD 4.0 has backups of instances only, and no folder for them. */
+/** LXD 4.0 has backups of instances only, and no subdirectory for them. */
 export function moveOldBackups(journal: TakeoverJournal, source: SourceDatabase, dir: string): void {
   if (source.has('storage_volumes_backups')) return;
   const backups = join(dir, 'backups');

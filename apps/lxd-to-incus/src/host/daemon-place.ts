@@ -10,9 +10,9 @@ import { run, runOk } from '@incus/drivers/host/process.js';
 /** How a daemon is started again. */
 export interface DaemonPlace {
   readonly socket: string;
-  /** Its units, the socket first. Empty: it is a process that nobody looks after. */
+  /** Its systemd units, the socket first; empty for a plain process. */
   readonly units: readonly string[];
-  /** Its snap; empty: it is in none. */
+  /** The name of its snap, or empty. */
   readonly snap: string;
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string>>;
@@ -26,7 +26,7 @@ const POLL_MS = 100;
 
 export const clientOf = ({ socket }: Pick<DaemonPlace, 'socket'>): IncusClient => new IncusClient(new UnixTransport(socket));
 
-/** The daemon behind a socket; undefined: nobody answers there. */
+/** The daemon behind a socket; undefined if none answers. */
 export async function runningDaemon(socket: string, units: readonly string[], snap = ''): Promise<DaemonPlace | undefined> {
   if (!existsSync(socket)) return undefined;
   let pid: number;
@@ -46,7 +46,7 @@ export async function runningDaemon(socket: string, units: readonly string[], sn
   };
 }
 
-/** By its control group: a unit may start a script that starts the daemon. */
+/** Found by its cgroup, since a unit may run a script that starts the daemon. */
 function isInUnit(units: readonly string[], pid: number): boolean {
   const groups = readFileSync(`/proc/${pid}/cgroup`, 'utf8').split(/[/\n]/);
   return units.some((unit) => groups.includes(unit));
@@ -103,7 +103,7 @@ function openFiles(pid: number): string[] {
   return unlessGone(() => readdirSync(`/proc/${pid}/fd`)).flatMap((file) => unlessGone(() => [readlinkSync(`/proc/${pid}/fd/${file}`)]));
 }
 
-/** The package of a stock Incus gives way to ours, and takes its units along. */
+/** Our package replaces that of a stock Incus, which removes its units. */
 export const areInstalled = async (units: readonly string[]): Promise<boolean> =>
   units.length > 0 && (await run(['systemctl', 'cat', ...units])).exitCode === 0;
 
@@ -113,7 +113,7 @@ export async function canStart({ snap, argv: [program = ''], units }: DaemonPlac
 }
 
 interface Waiting {
-  /** Ends the wait. The daemon goes on starting. */
+  /** Ends the wait, but not the daemon's start. */
   readonly interrupted?: AbortSignal | undefined;
   /** What to check if the daemon does not become ready. */
   readonly advice?: string | undefined;
@@ -171,7 +171,7 @@ async function launch(place: DaemonPlace, output: string, waiting: Waiting): Pro
   await ready(place, waiting);
 }
 
-/** Until the next boot, under the name of the unit that is gone: its package finds it there when it is installed again. */
+/** Runs it as a transient unit with the name of the removed one, where its package finds it after a reinstall. */
 async function startAsUnit({ units, env }: DaemonPlace, argv: readonly string[]): Promise<void> {
   const name = units.find((unit) => unit.endsWith('.service')) ?? '';
   const properties = ['KillMode=process', 'Delegate=yes', 'TasksMax=infinity', 'LimitNOFILE=1048576'].map((line) => `--property=${line}`);
@@ -179,13 +179,13 @@ async function startAsUnit({ units, env }: DaemonPlace, argv: readonly string[])
   await runOk(['systemd-run', '--quiet', '--collect', `--unit=${name}`, ...properties, ...variables, ...argv], { timeoutMs: START_MS });
 }
 
-/** What systemd tells a service about itself. */
+/** The variables that systemd sets for a service. */
 const SYSTEMD_OWN = /^(LISTEN_|NOTIFY_SOCKET$|INVOCATION_ID$|JOURNAL_STREAM$|SYSTEMD_EXEC_PID$)/;
 
 /** Resolves when the source has started the instances that it starts by itself. */
 export const autostartDone = (place: DaemonPlace): Promise<void> => ready(place, {}, '/internal/ready');
 
-/** @param route By default one that does not wait for instances: whether they start is looked at one by one. */
+/** @param route The default does not wait for instances, which are checked one by one. */
 async function ready(place: DaemonPlace, { interrupted, timeoutMs = START_MS }: Waiting, route = '/1.0/projects'): Promise<void> {
   let reason = '';
   const serves = async (): Promise<boolean> => {
@@ -214,7 +214,7 @@ export async function until(
   }
 }
 
-/** Ours, where it does not run yet. */
+/** How to start our daemon if it does not run yet. */
 export const ownPlace = (dir: string, program: string): DaemonPlace => ({
   socket: join(dir, 'unix.socket'),
   units: existsSync('/run/systemd/system') && existsSync('/lib/systemd/system/incusd.service') ? OWN_UNITS : [],

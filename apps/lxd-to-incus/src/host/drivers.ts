@@ -12,18 +12,18 @@ import type { OvnSettings } from '@incus/incusd-app/networks/ovn/ovn-settings.js
 import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
 import { storageDriversProvider } from '@incus/incusd-app/storage/storage.module.js';
 
-/** What the daemon will work with on this machine, without the daemon. */
+/** The daemon's drivers and checks, for use while no daemon runs. */
 export interface Drivers {
   readonly storage: StorageDrivers;
   readonly networks: NetworkDrivers;
   /** The directory with the agents for VMs; empty for the distribution's. */
   readonly agentPath: string;
-  /** Judges instances of a database as the daemon does. */
+  /** Validates the instances of a database as the daemon does. */
   readonly checks: (view: View) => ConfigChecks;
 }
 
 export async function driversOf(settings: Settings, log: Log): Promise<Drivers> {
-  // Nothing is brought up with them: they only say what they know.
+  // The drivers only validate here, and bring nothing up.
   const nobody = { fingerprint: '' } as ServerCertificate;
   return {
     storage: await storageDriversProvider.useFactory(settings, log),

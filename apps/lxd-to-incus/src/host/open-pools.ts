@@ -72,8 +72,8 @@ export async function refuseBoundSnapshots(file: string, paths: Paths, drivers: 
 }
 
 /**
- * Leaves every pool to the source, which mounts it again. Safe to repeat.
- * @param tell Told of what is still in use, with which the source can work, too.
+ * Releases every pool for the source, which mounts it again. Safe to repeat.
+ * @param tell Called for pools that are still busy, which the source can use as they are.
  */
 export async function releasePools(
   file: string,
@@ -105,7 +105,7 @@ async function hasOurLabel(spec: PoolSpec): Promise<boolean> {
   return spec.driver === 'lvm' && (await tagsOf(groupOf(spec)))?.includes(ownerOf(spec)) === true;
 }
 
-/** Containers mount their custom volumes themselves here, and have to get through the folders to them. */
+/** Our containers mount their custom volumes themselves, and have to traverse the parent directories. */
 function openFolders(pool: string): void {
   for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) if (existsSync(join(pool, folder))) chmodSync(join(pool, folder), mode);
 }

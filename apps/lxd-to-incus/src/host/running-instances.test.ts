@@ -18,7 +18,7 @@ function source(status: string): IncusClient {
   return client as unknown as IncusClient;
 }
 
-test('an instance that stops by itself just before it is made to does not end the takeover', async () => {
+test('an instance that stops just before the forced stop does not fail the takeover', async () => {
   const running = [{ project: 'default', name: 'web' }];
   await stopInstances(source('Stopped'), running);
   await expect(stopInstances(source('Running'), running)).rejects.toThrow('already stopped');

@@ -12,9 +12,9 @@ type Named = Pick<Instance, 'project' | 'name'>;
 
 const keyOf = ({ project, name }: Named): string => `${project}/${name}`;
 
-/** So long all of them may take to start. */
+/** Deadline for all instances to start. */
 const START_MS = 1_800_000;
-/** A list of many instances takes the daemon time that it needs to start them. */
+/** Listing many instances takes time from the daemon that starts them. */
 const LOOK_MS = 500;
 
 /**
@@ -53,7 +53,7 @@ async function instancesOf(client: IncusClient, projects: ReadonlySet<string>): 
   return (await Promise.all(lists)).flat();
 }
 
-/** What instances could start without, and would miss. */
+/** Warnings that do not keep instances from starting, but leave them without a network or pool. */
 const NEEDED: ReadonlySet<string> = new Set(['Network unavailable', 'Storage pool unavailable']);
 
 /** @throws Fault `internal`: a network or a pool of the source does not work here */
@@ -63,7 +63,7 @@ export async function requireNetworksAndPools(client: IncusClient): Promise<void
   throw new Fault('internal', broken.map(({ type, entity_url: url, last_message: message }) => `${type}: ${url}: ${message}`).join('; '));
 }
 
-/** Those that came with the source's database are none of them: see `convert.ts`. */
+/** The conversion has deleted the source's warnings of these types. */
 async function openWarnings(client: IncusClient): Promise<Warning[]> {
   const { envelope } = await client.raw<Warning[]>('GET', '/1.0/warnings?recursion=1');
   return envelope.metadata.filter(({ status }) => status !== 'resolved');
@@ -81,21 +81,21 @@ async function setState(client: IncusClient, { project, name }: Named, state: ob
   await operation.wait();
 }
 
-/** Most of the time instances wait for their own programs: more at once only take turns. */
+/** Instances mostly wait for their own programs. A higher limit gains nothing. */
 const AT_ONCE = 16;
 
-/** How long an instance may take to stop by itself, in seconds, when it does not say. */
+/** The default of `boot.host_shutdown_timeout`, in seconds. */
 const STOP_SECONDS = 30;
 
 /**
- * Sources stop as many at once as they have processors, which takes minutes for many instances. The order is theirs: those with the
- * highest priority first. What does not stop by itself is stopped.
+ * Stops instances in the source's order, highest priority first, and kills those that time out. The source itself stops only one instance
+ * per CPU at a time, which takes minutes for many instances.
  */
 export async function stopInstances(client: IncusClient, running: readonly RunningInstance[]): Promise<void> {
   for (const instance of running) await setEphemeral(client, instance, false);
   const all = await instancesOf(client, new Set(running.map(({ project }) => project)));
   const wanted = new Set(running.map(keyOf));
-  // In the order in which our daemon starts them: none of them is away for the whole time.
+  // The order in which our daemon starts them, so that none is down for the whole time.
   const instances = all
     .filter((instance) => wanted.has(keyOf(instance)) && instance.status !== 'Stopped')
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));

@@ -13,7 +13,7 @@ test('owners go back to those of the host, and a second time changes nothing', (
   }
 });
 
-test('the look says that shifted snapshots of ZFS become clones', () => {
+test('the dry run says that shifted snapshots of ZFS become clones', () => {
   const source = SourceDatabase.fromDump(`CREATE TABLE storage_pools (name TEXT, driver TEXT);
     INSERT INTO storage_pools VALUES ('tank', 'zfs'), ('empty', 'zfs'), ('plain', 'dir')`);
   const trees = ['tank', 'tank', 'plain'].map((pool) => ({

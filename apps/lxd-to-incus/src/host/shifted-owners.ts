@@ -18,7 +18,7 @@ export interface ShiftedTree {
   readonly ranges: readonly string[];
   /** A snapshot, which is read-only. */
   readonly snapshot?: SnapshotRef & { readonly pool: string };
-  /** The row of the source that has its map. */
+  /** The source's row that has its id map. */
   readonly row?: IdMapRow;
   /** The source will not shift it again: it only does that to volumes in use, and would fail at a file that we could not change. */
   readonly isLeftAlone?: boolean;
@@ -42,7 +42,7 @@ interface StoredRange {
   readonly Maprange: number;
 }
 
-/** Of volumes and their snapshots. @param pools Where the pools are mounted. */
+/** The shifted trees of volumes and their snapshots. @param pools The directory in which the pools are mounted. */
 export function shiftedTrees(source: SourceDatabase, nodeId: number, pools: string): ShiftedTree[] {
   return volumesWithIdMaps(source, nodeId).flatMap((volume) => {
     const spec = { name: volume.pool, driver: volume.driver, config: {}, path: join(pools, volume.pool) };
@@ -99,8 +99,8 @@ async function runShift(sidecar: string, args: readonly string[]): Promise<strin
 }
 
 /**
- * Files whose owners cannot change, in the trees that are mounted. Changes nothing. What the disk has about the files is then in memory
- * when their owners change, and instances are away.
+ * Finds files in mounted trees whose owners cannot change. Changes nothing. It also warms the inode cache, which shortens the later
+ * downtime.
  */
 export async function ownerFindings(trees: readonly ShiftedTree[], sidecar: string): Promise<Finding[]> {
   const found: Finding[] = [];
@@ -131,8 +131,8 @@ export async function completeUnshift(trees: readonly ShiftedTree[], sidecar: st
 }
 
 /**
- * Trees that the source leaves alone get the owners back that they had. It takes a restored snapshot of a custom volume for shifted, as
- * the volume is. Safe to repeat.
+ * Restores the old owners in trees that the source will not shift. The source assumes that a snapshot of a custom volume is shifted as the
+ * volume is. Safe to repeat.
  * @returns A line for each tree with files that keep the wrong owners.
  */
 export async function shiftBack(trees: readonly ShiftedTree[], sidecar: string, usable: UsablePools): Promise<string[]> {
@@ -148,7 +148,7 @@ export async function shiftBack(trees: readonly ShiftedTree[], sidecar: string, 
 const isCloned = ({ snapshot }: ShiftedTree, usable: UsablePools): boolean =>
   snapshot !== undefined && usable(snapshot.pool).spec.driver === 'zfs';
 
-/** Goes on after a failure. @param partOf The folder in a tree that changes. @returns The reasons, by tree. */
+/** Continues after a failure. @param partOf The subdirectory of a tree that changes. @returns The errors, by tree. */
 async function shiftAll(
   trees: readonly ShiftedTree[],
   sidecar: string,

@@ -7,7 +7,7 @@ import { run } from '@incus/drivers/host/process.js';
 /** Where snapd keeps the mounts that a snap sees, also while none of its programs runs. */
 const keptNamespace = (snap: string): string => `/run/snapd/ns/${snap}.mnt`;
 
-/** The snap's own, and that of its helpers: those that outlived an update of the snap have an earlier one. */
+/** The mount namespaces of the snap and of its helpers, which keep an older one if they outlive a refresh. */
 function namespacesOf(snap: string): string[] {
   const found = new Map<number, string>();
   const own = statSync('/proc/self/ns/mnt').ino;
@@ -41,7 +41,7 @@ export async function unmountPoolsOfSnap(snap: string, dir: string): Promise<voi
     if (exitCode !== 0) throw new Fault('internal', `Could not read the mounts of the snap "${snap}": ${stderr.trim()}`);
     const mounts = parseMountinfo(stdout);
     const points = mounts.flatMap(({ mountPoint }) => (mountPoint.startsWith(pools) ? [mountPoint] : []));
-    // Newest first. What shares its mounts with another namespace may be gone by now.
+    // Newest first. A mount that is shared with another namespace may be gone by now.
     for (const point of points.reverse()) await run([...inside, 'umount', point]);
   }
 }

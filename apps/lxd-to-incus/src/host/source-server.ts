@@ -14,7 +14,7 @@ export interface SourceServer extends SourceFacts {
   readonly label: string;
   /** Its name in the cluster. */
   readonly member: string;
-  /** Undefined: it does not run, as after its package gave way to ours. */
+  /** Undefined if it is stopped, as after our package has replaced its own. */
   readonly daemon: DaemonPlace | undefined;
 }
 

@@ -22,7 +22,7 @@ test('rows of a source are found by its names, with their parts and without thos
   expect(deletionsOf(rows)).toHaveLength(4);
 });
 
-test('rows that come back refer to each other again, and to what is still there', () => {
+test('restored rows refer to each other and to rows that still exist', () => {
   const rows = rowsOf(SOURCE, ALL, ROOTS);
   const insertions = insertionsOf(rows, (uuid) => uuid === 'foreign');
   expect(insertions[0]).toMatchObject({ table: 'Logical_Switch', 'uuid-name': 'row0' });

@@ -16,9 +16,9 @@ export interface KeptRow {
   readonly columns: OvsdbRow;
 }
 
-/** Networks and access lists of a source, by their keys in its database. */
+/** The ids of the source's networks and ACLs. */
 export interface OverlayObjects {
-  /** With which its names in OVN begin. */
+  /** The prefix of its names in OVN. */
   readonly prefix: 'incus' | 'lxd';
   readonly networks: ReadonlySet<number>;
   readonly acls: ReadonlySet<number>;
@@ -41,7 +41,7 @@ export function rowsOf(objects: OverlayObjects, all: readonly KeptRow[], roots: 
   return [...found.values()];
 }
 
-/** By the name, or, where it has none, by the switch or the access list that `external_ids` names. */
+/** Decides by a row's name or, without one, by the switch or ACL in its `external_ids`. */
 function isNamedBy({ prefix, networks, acls }: OverlayObjects, columns: OvsdbRow): boolean {
   const texts = [columns['name'], ...Object.values(mapEntries(columns['external_ids']))].map(String);
   const pattern = new RegExp(`^${prefix}[-_](net|acl)(\\d+)(?!\\d)`);
@@ -51,11 +51,11 @@ function isNamedBy({ prefix, networks, acls }: OverlayObjects, columns: OvsdbRow
   });
 }
 
-/** One by one: what another row of them refers to cannot be left to the database. */
+/** Deletes each row explicitly: garbage collection leaves rows that others refer to. */
 export const deletionsOf = (rows: readonly KeptRow[]): OvsdbOperation[] =>
   rows.map(({ table, uuid }) => ({ op: 'delete', table, where: [['_uuid', '==', ['uuid', uuid]]] }));
 
-/** Makes the rows again, under new ids. @param isThere Of rows that others have, whether they still exist. */
+/** Inserts the rows again with new ids. @param isThere Whether a referenced row of a different owner still exists. */
 export function insertionsOf(rows: readonly KeptRow[], isThere: (uuid: string) => boolean): OvsdbOperation[] {
   const labels = new Map(rows.map(({ uuid }, index) => [uuid, `row${index}`]));
   const follow = (atom: OvsdbAtom): OvsdbAtom[] => {

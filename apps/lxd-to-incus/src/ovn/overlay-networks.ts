@@ -23,7 +23,7 @@ import { overlayNetworks, ovnNetworksWithoutMac, setNicAddresses, setRouterMac }
 const DATABASE = 'OVN_Northbound';
 const SWITCH = 'Logical_Switch';
 
-/** What the way back needs, on disk before OVN changes. */
+/** The data for `--back`, written to disk before OVN changes. */
 interface Kept {
   readonly northbound: OvsdbRemote;
   readonly openVSwitch: OvsdbRemote;
@@ -138,8 +138,8 @@ export async function leaveOverlays(dir: string, database: string): Promise<void
 }
 
 /**
- * OVN has what the source left there again, and nothing of ours. Safe to repeat, also by other members of a cluster.
- * @param cluster The owner of our rows. Default: the cluster that the takeover made.
+ * Restores the source's rows in OVN and removes ours. Safe to repeat, also by other members of a cluster.
+ * @param cluster The owner of our rows. Default: the cluster that the takeover created.
  */
 export async function giveBackOverlays(dir: string, cluster?: string): Promise<void> {
   const kept = readKept(dir);
@@ -157,7 +157,7 @@ export async function giveBackOverlays(dir: string, cluster?: string): Promise<v
   await forgetOverlays(dir);
 }
 
-/** Removes what the way back needed. */
+/** Removes the data that was kept for `--back`. */
 export async function forgetOverlays(dir: string): Promise<void> {
   const kept = readKept(dir);
   const member = kept?.member;
@@ -196,7 +196,7 @@ interface Schema {
   readonly tables: Readonly<Record<string, { readonly isRoot?: boolean; readonly columns: Readonly<Record<string, unknown>> }>>;
 }
 
-/** @returns Those of the source, and the ids of all. */
+/** @returns The source's rows, and the ids of all rows. */
 async function readRows(
   connection: OvsdbConnection,
   objects: OverlayObjects,

@@ -10,7 +10,7 @@ const INSTANCE = "'instance ' || p.name || '/' || i.name";
 const VOLUME = "'volume ' || sp.name || '/' || p.name || '/' || v.name";
 const VOLUMES = 'storage_volumes v JOIN projects p ON p.id = v.project_id JOIN storage_pools sp ON sp.id = v.storage_pool_id';
 
-/** How what a server holds is listed, by project and name. */
+/** Queries that list a server's objects by project and name. */
 const CONTENT = [
   `SELECT ${INSTANCE} AS name FROM instances i JOIN projects p ON p.id = i.project_id`,
   `SELECT 'snapshot ' || p.name || '/' || i.name || '/' || s.name AS name FROM instances_snapshots s
@@ -34,7 +34,7 @@ export interface Place {
   /** As in {@link contentOf}. */
   readonly name: string;
   readonly pool: string;
-  /** Key of the member, which a rename does not change. */
+  /** The member's id, which a rename does not change. */
   readonly nodeId: number | null;
 }
 
@@ -44,7 +44,7 @@ export const contentOf = (database: Readable): string[] =>
 
 export const placesOf = (database: Readable): Place[] => database.all(PLACES);
 
-/** What the source had. */
+/** The source's objects at the takeover. */
 interface Inventory {
   readonly content: readonly string[];
   readonly places?: readonly Place[];

@@ -1,6 +1,6 @@
 /** Something that an operator has to know before a takeover. */
 export interface Finding {
-  /** `obstacle`: the takeover does not begin while it is there. `change`: it means something else, or is gone, afterwards. */
+  /** `obstacle`: blocks the takeover. `change`: has a different meaning, or is gone, afterwards. */
   readonly kind: 'obstacle' | 'change';
   /** What it is about, such as `instance "web"`. */
   readonly about: string;

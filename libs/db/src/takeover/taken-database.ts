@@ -7,7 +7,7 @@ import { beginReplica } from '../store/replica.js';
 import { copyCertificates } from './source-certificates.js';
 import type { SourceDatabase } from './source-database.js';
 
-/** This store's own, and what has the same name in LXD and means something else. */
+/** Tables that are never copied: the store's own, and those whose name means something else in LXD. */
 const OWN_TABLES =
   /^(replica|commits|refusals|schema|id_blocks|sqlite_.*|auth_.*|audit_.*|cluster_certificate|nodes_(identities|tokens|leases|former|fences|evacuations)|certificates(_.*)?|instances_moves)$/;
 
@@ -20,7 +20,7 @@ const MISSING: Readonly<Record<string, SqlValue>> = {
   'networks.project_id': 1,
 };
 
-/** Where a moment that never was is not to be read as one that is over. */
+/** Go's zero time and the epoch mean "never", and must not be read as expired. */
 const NEVER = /^(0001-01-01|1970-01-01)[T ]00:00:00/;
 
 interface Column {
@@ -32,10 +32,9 @@ interface Column {
 }
 
 /**
- * Writes a database of ours with everything that LXD or a stock Incus has, in a file that `incusd cluster restore-database` takes.
- * Both name tables and columns alike, so that rows go over as they are: keys stay the same, and what a later version of ours stores
- * under the same name comes along by itself.
- * @param adjust Changes rows whose meaning changes, before anybody looks at the result.
+ * Writes a database of ours with all rows of LXD or a stock Incus, as a file for `incusd cluster restore-database`. Tables and columns have
+ * the same names, so rows are copied with their ids, and a column that a later version adds is copied, too.
+ * @param adjust Changes rows whose meaning differs, before the commit.
  */
 export function writeTakenDatabase(path: string, source: SourceDatabase, nowMs: number, adjust: (taken: Connection) => void): void {
   for (const suffix of ['', '-wal', '-shm']) rmSync(`${path}${suffix}`, { force: true });
@@ -76,14 +75,14 @@ const tablesOf = (taken: Connection): string[] =>
     .filter((name) => !OWN_TABLES.test(name));
 
 function copyTable(taken: Connection, source: SourceDatabase, table: string): void {
-  // One that the source does not know keeps what a new installation has in it.
+  // A table that the source lacks keeps the rows of a new installation.
   if (!source.has(table)) return;
   taken.run(`DELETE FROM "${table}"`);
   const columns = taken.all<Column>('SELECT name, type, "notnull", dflt_value, pk FROM pragma_table_info(?)', table);
   const there = new Set(source.columns(table));
   const wanted = columns.filter(({ name, ...column }) => there.has(name) || needsValue(`${table}.${name}`, column));
   const insert = `INSERT INTO "${table}" (${wanted.map(({ name }) => `"${name}"`).join(', ')}) VALUES (${wanted.map(() => '?').join(', ')})`;
-  // An empty value is what a key has that was never set.
+  // An empty value means that the key is unset.
   const isConfig = there.has('key') && there.has('value');
   for (const row of source.rows(table)) {
     if (isConfig && (row['value'] ?? '') === '') continue;
@@ -104,7 +103,7 @@ function valueOf(table: string, { name, type, notnull }: Column, row: Readonly<R
   return type === 'INTEGER' ? 0 : '';
 }
 
-/** Go's form of a time becomes RFC 3339; a moment that never was becomes none, where there may be none. */
+/** Converts Go's time format to RFC 3339, and "never" to null where the column allows it. */
 export function dateOf(text: string, isRequired: boolean): string | null {
   if (NEVER.test(text) && !isRequired) return null;
   const [, day, time, zone = 'Z'] = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d(?:\.\d+)?)\s*(Z|[+-]\d\d:?\d\d)?/.exec(text) ?? [];

@@ -84,7 +84,7 @@ export class GroupsController {
   }
 }
 
-/** Asked of the member itself: the router passes it on. */
+/** The router forwards this request to the named member. */
 @Controller('1.0/cluster/members')
 export class MemberStateController {
   constructor(@Inject(MemberStateService) private readonly states: MemberStateService) {}

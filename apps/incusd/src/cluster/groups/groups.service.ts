@@ -27,10 +27,10 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { StoreOf } from '../../store.port.js';
 import { MembersService } from '../members/members.service.js';
 
-/** Everybody is in it who is in no other. */
+/** Holds every member that is in no other group. */
 const DEFAULT_GROUP = 'default';
 
-/** `/1.0/cluster/groups`: members by what operators want of them. */
+/** `/1.0/cluster/groups`: named sets of members, for placement. */
 @Injectable()
 export class GroupsService {
   constructor(
@@ -61,7 +61,7 @@ export class GroupsService {
     });
   }
 
-  /** Members that are in no other group stay, as in the contract. @param change Computes the new content, and may refuse (ETag). */
+  /** As in Incus, members that are in no other group stay. @param change Computes the new content, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: ClusterGroup) => ClusterGroupPut): Promise<void> {
     this.members.requireClustered('This server');
     const planned = (view: View) => {
@@ -130,13 +130,13 @@ const render = (view: View, caller: Caller, { name, description, members, config
   ],
 });
 
-/** Its members that are in no other group. */
+/** The members of a group that are in no other group. */
 const boundTo = (view: View, group: ClusterGroupRecord): string[] =>
   listNodes(view)
     .filter((node) => node.groups.length === 1 && node.groups[0] === group.name)
     .map((node) => node.name);
 
-/** A project that is limited to it would be limited to nothing. @throws Fault `invalid` */
+/** A project that is restricted to this group would be left without members. @throws Fault `invalid` */
 function refuseIfNamed(view: View, name: string): void {
   const projects = projectsOfClusterGroup(view, name);
   if (projects.length > 0) throw invalid(`Cluster group ${quote(name)} is used by projects: ${projects.join(', ')}`);

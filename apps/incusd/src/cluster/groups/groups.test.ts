@@ -57,7 +57,7 @@ test('a CPU model is stored if it is well formed, and auto needs kvm64', async (
   });
 });
 
-test('a group says who was placed in it and which projects are limited to it', async () => {
+test('a group lists the instances placed in it and the projects restricted to it', async () => {
   await slice.ok('POST', '/1.0/projects', { name: 'team', config: { restricted: 'true', 'restricted.cluster.groups': 'fast' } });
   await slice.ok('POST', '/1.0/storage-pools', { name: 'pool', driver: 'dir' });
   const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
@@ -73,7 +73,7 @@ test('a group says who was placed in it and which projects are limited to it', a
   expect((await slice.askTls(client, 'GET', GROUP)).metadata).toMatchObject({ used_by: ['/1.0/projects/team'] });
 });
 
-test('an instance that is created in a group notes which', async () => {
+test('an instance that is created in a group records that group', async () => {
   const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
   const post = { name: 'c2', source: { type: 'none' }, devices, config: { 'user.a': 'b' } };
   expect(await slice.outcome(await slice.ask('POST', '/1.0/instances?target=@fast', post))).toBe('');

@@ -6,14 +6,14 @@ import type { View } from '@incus/db/store/store.js';
 import type { Application } from '../../member/joining-messages.js';
 import { contentProblems } from './content-problems.js';
 
-/** Clocks that differ by more would show in every time that users read. */
+/** A larger clock difference would show in the timestamps that users see. */
 const CLOCK_TOLERANCE_MS = 60_000;
 
-/** An earlier attempt to become the same member, or by the same machine. */
+/** An earlier attempt to join under the same name, or from the same server. */
 export const isSuperseded = (node: NodeRecord, name: string, fingerprint: string): boolean =>
   node.state === 'pending' && (node.name === name || node.identity?.fingerprint === fingerprint);
 
-/** What the cluster has against an applicant, as far as the database and a clock can tell. @param fingerprint Of its certificate. */
+/** Why the cluster refuses an applicant, judged by the database and the clock. @param fingerprint Of its certificate. */
 export function problemsOf(view: View, application: Application, fingerprint: string, nowMs: number): string[] {
   const { name, address, raftAddress, schema, apiExtensions } = application;
   const problems: string[] = [];
@@ -43,7 +43,7 @@ export function problemsOf(view: View, application: Application, fingerprint: st
     problems.push(
       `The clock of this server is ${Math.abs(aheadSeconds)} seconds ${aheadSeconds > 0 ? 'ahead of' : 'behind'} the clock of the cluster`,
     );
-  // An earlier attempt is taken back, and a former member of that name has to be removed: their instances go with them.
+  // The instances of an earlier attempt, or of a former member of that name, are removed with that member.
   const ignored = listNodes(view).filter((node) => node.name === name || isSuperseded(node, name, fingerprint));
   return [...problems, ...contentProblems(view, application.content, new Set(ignored.map(({ id }) => id)))];
 }

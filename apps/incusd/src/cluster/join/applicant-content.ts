@@ -8,7 +8,7 @@ import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
 import type { ApplicantContent } from '../../member/joining-messages.js';
 
-/** Of a server that is in no cluster: everything in its database is its own. */
+/** For a standalone server, which owns everything in its database. */
 export function contentOf(view: View, { id, name }: { readonly id: number; readonly name: string }): ApplicantContent {
   const instances = listInstancesOfMember(view, id);
   const volumes = view.all<{ project: string }>(

@@ -30,16 +30,16 @@ import { farewellTo } from '../log/farewell.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { everyRound } from '../../member/rounds.js';
 
-/** One change of the log's membership, with those that come before. */
+/** Deadline for one membership change, including those queued before it. */
 const MEMBERSHIP_MS = 30_000;
 const SWEEP_MS = 1_000;
 /**
- * Whoever was let in and is silent for so long has gone. There is no hurry: its next attempt, and others with its name, replace it,
- * and a machine that is overloaded joins slowly.
+ * A joining server that is silent for this long has failed. The time is generous: a new attempt under the same name replaces it anyway, and
+ * an overloaded server joins slowly.
  */
 const SILENCE_MS = 120_000;
 
-/** Lets machines into the cluster, from the side of those who are in. Any member does it. */
+/** The cluster's side of a join. Any member can run it. */
 @Injectable()
 export class ClusterAdmission {
   private endRounds = (): void => undefined;
@@ -67,9 +67,9 @@ export class ClusterAdmission {
   }
 
   /**
-   * Everything that is wrong at once.
+   * Reports all problems together.
    * @param fingerprint Of the certificate that the applicant shows.
-   * @throws Fault `forbidden` to whoever has no valid token
+   * @throws Fault `forbidden` without a valid token
    */
   async examine(application: Application, fingerprint: string): Promise<Examination> {
     const found = await this.store.read((view) => {
@@ -88,8 +88,8 @@ export class ClusterAdmission {
   }
 
   /**
-   * The first half: the log's members listen to it and it is given the log, but nobody else takes notice of it. It becomes
-   * a member when it says so itself, having everything (`completeJoin`). The token stays good until then.
+   * The first half of a join: adds the server to the log as a learner, hidden from everything else. It makes itself a member when it has
+   * caught up (`completeJoin`). The token stays valid until then.
    */
   async admit(application: Application, fingerprint: string): Promise<Admission> {
     const { name, address, raftAddress, member, certificate, arch, schema, apiExtensions } = application;
@@ -117,10 +117,7 @@ export class ClusterAdmission {
     return { nodeId, cluster: this.store.cluster, peers: this.store.readNow(peersOf), certificate: shared, key };
   }
 
-  /**
-   * Asked by a server that does not know what became of its application: unless it is a member already nothing of it stays, and
-   * it will never be one.
-   */
+  /** For a server that does not know the outcome of its join. Unless it is a member already, this cancels the join for good. */
   async withdraw(member: string, fingerprint: string): Promise<{ readonly isMember: boolean }> {
     const node = await this.store.read((view) => findNodeOfMember(view, member));
     if (node === undefined) return { isMember: false };
@@ -128,7 +125,7 @@ export class ClusterAdmission {
     return { isMember: !(await this.takeBack(node)) };
   }
 
-  /** @returns False when it turned out to be a member. */
+  /** @returns False if the server has become a member. */
   private async takeBack({ id, identity }: NodeRecord): Promise<boolean> {
     const member = identity?.member ?? '';
     const isPending = await this.store.transaction(async (tx) => {
@@ -163,7 +160,7 @@ export class ClusterAdmission {
     return problems.flat();
   }
 
-  /** The leader takes back what machines that went while they joined have left. */
+  /** The leader cleans up after servers that failed during their join. */
   private async sweep(): Promise<void> {
     if (this.isSweeping) return;
     this.isSweeping = true;
@@ -181,7 +178,7 @@ export class ClusterAdmission {
     }
   }
 
-  /** Joining members, and those who are in the log only, of whom nothing was heard for long. */
+  /** Joining servers, and log members without a row, that have been silent for too long. */
   private silent(): string[] {
     const status = this.store.log.status();
     if (status.role !== 'leader' || !this.thisMember.isClustered) return [];

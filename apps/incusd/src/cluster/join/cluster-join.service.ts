@@ -33,7 +33,7 @@ import { ownVersion } from '../members/own-version.js';
 import { whileListening, wordsFor } from './reachability.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 
-/** The member looks at whether it reaches this server, and waits for an answer that does not come. */
+/** Includes the member's attempt to reach this server, which may time out. */
 const EXAMINE_MS = 20_000;
 const ADMIT_MS = 60_000;
 
@@ -47,8 +47,8 @@ interface Attempt {
 }
 
 /**
- * Makes this server a member of an existing cluster. Its instances, volumes, images and pools come along (see `OwnContent`); what
- * else is in its own database is given up.
+ * Makes this server a member of an existing cluster. It keeps its instances, volumes, images and pools (see `OwnContent`), and discards the
+ * rest of its database.
  */
 @Injectable()
 export class ClusterJoin {
@@ -68,13 +68,12 @@ export class ClusterJoin {
   ) {}
 
   /**
-   * 1. Nothing happens before both sides have said what is wrong.
-   * 2. What fails before the last transaction leaves no trace on either side; that transaction makes this server a member and
-   *    uses up the token.
-   * 3. A note tells a start after a crash what to undo, or that only the cluster knows (`interrupted-join.ts`).
-   * 4. No other operation runs meanwhile: it would go on in another database than it began in.
-   * @param put Without a token this server was introduced before (`POST /1.0/certificates`).
-   * @param operation The one that this is.
+   * 1. Nothing changes before both sides have reported their problems.
+   * 2. A failure before the last transaction is undone on both sides. That transaction makes this server a member and spends the token.
+   * 3. After a crash, a note tells the next start what to undo, or to ask the cluster (`interrupted-join.ts`).
+   * 4. No other operation may run during the join, since its database would be replaced under it.
+   * @param put Has no token if this server was trusted before (`POST /1.0/certificates`).
+   * @param operation The operation of this join.
    */
   async run(caller: Caller, put: ClusterPut, operation: Operation): Promise<void> {
     const token = put.cluster_token === '' ? undefined : decodeJoinToken(put.cluster_token);
@@ -133,7 +132,7 @@ export class ClusterJoin {
     if (problems.length > 1) throw new Fault('conflict', ['This server cannot join:', ...problems].join('\n - '));
   }
 
-  /** @returns Why it cannot. */
+  /** @returns Why this server cannot listen there. */
   private async listen(undo: Undo, address: string): Promise<string[]> {
     const before = this.local.config();
     const [api, cluster] = [before['core.https_address'] ?? '', before['cluster.https_address'] ?? ''];
@@ -149,7 +148,7 @@ export class ClusterJoin {
   private async enter(undo: Undo, { caller, introducers, application, own, put, operation }: Attempt): Promise<void> {
     this.operations.refuseBeside(operation);
     const formerSettings = await readFormerSettings(this.settings.paths);
-    // Who answered late may have let in the one before: ids in the log are never used again.
+    // A member that answered late may have admitted the previous id, and log ids are never reused.
     let member = '';
     undo.add('cancel the join request', () => introducers.hasJoined(member).then(() => undefined));
     const request = () => ({ ...application, member: (member = freshId()) });
@@ -182,7 +181,7 @@ export class ClusterJoin {
     await this.content.release(true);
   }
 
-  /** Leaves the group of one for the cluster's log, and has everything when it returns. @returns What lies on this server. */
+  /** Replaces the standalone log by the cluster's, and catches up. @returns The objects of this server. */
   private async follow(
     undo: Undo,
     { addresses }: Introducers,

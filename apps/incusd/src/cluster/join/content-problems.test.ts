@@ -30,7 +30,7 @@ const instance = (change: Partial<ApplicantInstance>): Partial<ApplicantContent>
   instances: same.instances.map((one) => ({ ...one, ...change })),
 });
 
-test("what is the same is in nobody's way", () => {
+test('objects that match those of the cluster do not block a join', () => {
   expect(same.instances).toEqual([
     { project: 'default', name: 'c1', profiles: ['default'], inherited: { eth0: '', root: 'pool' }, acls: ['acl'] },
   ]);

@@ -12,8 +12,8 @@ import type { ApplicantContent, ApplicantInstance } from '../../member/joining-m
 import { addressesOf, featuresOf } from './applicant-content.js';
 
 /**
- * Why the cluster cannot take what lies on a server as it is, each with what to do about it.
- * @param ignored Keys of members that are earlier attempts of the same server: what they have goes with them.
+ * Why the cluster cannot take over a server's instances, volumes and images, each with the next step.
+ * @param ignored Ids of members that are earlier attempts of the same server. Their objects are removed with them.
  */
 export function contentProblems(view: View, content: ApplicantContent, ignored: ReadonlySet<number>): string[] {
   const problems = [
@@ -78,7 +78,7 @@ function networkProblems(view: View, { project, name, type, addresses }: Applica
 
 function instanceProblems(view: View, instance: ApplicantInstance, ignored: ReadonlySet<number>): string[] {
   const { project, name } = instance;
-  // Told once already.
+  // Reported above.
   if (findProject(view, project) === undefined) return [];
   const where = project === 'default' ? '' : ` in project ${quote(project)}`;
   const other = findInstance(view, project, name);
@@ -94,7 +94,7 @@ function instanceProblems(view: View, instance: ApplicantInstance, ignored: Read
   return [...taken, ...acls, ...profileProblems(view, instance, where)];
 }
 
-/** Profiles may have changed since, and the instances follow them. What they run on and are reached by has to stay. */
+/** Instances get the cluster's profiles, which may differ. Their disks and NICs have to stay. */
 function profileProblems(view: View, { project, profiles, inherited }: ApplicantInstance, where: string): string[] {
   const owner = effectiveProject(view, project, 'profiles');
   const missing = profiles.filter((profile) => !profileExists(view, owner, profile));

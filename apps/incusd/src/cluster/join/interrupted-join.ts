@@ -8,8 +8,8 @@ import type { ServerCertificate } from '../../member/certificate.js';
 import { Introducers } from './introducers.js';
 
 /**
- * At a start: this server was joining a cluster when it went. It is a member or, as before, in no cluster, when this returns. In
- * the last step only the cluster can tell, and is asked until it does.
+ * Settles a join that a crash interrupted: afterwards the server is a member, or standalone as before. If the crash came in the last step,
+ * only the cluster knows the outcome, and is asked until it answers.
  */
 export async function settleInterruptedJoin(local: LocalStore, paths: Paths, identity: ServerCertificate, log: Log): Promise<void> {
   const note = local.joinNote();
@@ -20,7 +20,7 @@ export async function settleInterruptedJoin(local: LocalStore, paths: Paths, ide
     return;
   }
   const folder = join(paths.databases, note.folder);
-  // A log that is being made has another name until it is complete.
+  // A log has a temporary name until it is complete.
   for (const path of [folder, `${folder}.new`, paths.clusterCertificate, paths.clusterKey])
     await rm(path, { recursive: true, force: true });
   local.takeBackJoin();

@@ -5,25 +5,25 @@ import type { ServerCertificate } from '../../member/certificate.js';
 import type { CallName, ReplyOf, RequestOf } from '../../member/internal-calls.js';
 import { MemberClient } from '../../member/member-client.js';
 
-/** The log's membership may have to be changed for it. */
+/** Allows for a change of the log's membership. */
 const WITHDRAW_MS = 20_000;
 const ASK_AGAIN_MS = 1_000;
 
 interface Question<Name extends CallName> {
   readonly name: Name;
-  /** Made anew for each member: the one before may have begun something. */
+  /** Called again for each member, because the previous one may have acted on its request. */
   readonly request: () => RequestOf<Name>;
   readonly timeoutMs: number;
 }
 
-/** Members of a cluster that this server is not in: whoever of them answers will do. */
+/** The members of a cluster that this server is not in. Any one that answers will do. */
 export class Introducers {
   private readonly clients: readonly MemberClient[];
 
   /**
-   * @param addresses `host:port`, the one to be asked first at the beginning.
-   * @param certificate What they show, PEM.
-   * @param identity What this server shows them.
+   * @param addresses `host:port`, in the order in which they are tried.
+   * @param certificate The cluster's certificate, PEM.
+   * @param identity This server's certificate and key.
    */
   constructor(
     readonly addresses: readonly string[],
@@ -34,9 +34,9 @@ export class Introducers {
   }
 
   /**
-   * Asks one after the other until one answers.
-   * @param isFinal Whether a refusal speaks for all of them.
-   * @throws Fault As of the one that refused; `unavailable` when none answers.
+   * Tries one member after the other until one answers.
+   * @param isFinal Whether a refusal holds for all members.
+   * @throws Fault The refusal; `unavailable` if no member answers.
    */
   async ask<Name extends CallName>(
     { name, request, timeoutMs }: Question<Name>,
@@ -54,12 +54,12 @@ export class Introducers {
     throw last;
   }
 
-  /** Whether this server is a member. Unless it is, it never will be. @throws Fault `unavailable` when nobody answers */
+  /** Whether this server is a member. If not, the cluster cancels its join. @throws Fault `unavailable` if no member answers */
   async hasJoined(member: string): Promise<boolean> {
     return (await this.ask({ name: 'withdraw', request: () => ({ member }), timeoutMs: WITHDRAW_MS })).isMember;
   }
 
-  /** As {@link hasJoined}, after the last step: nothing can be done before somebody answers. */
+  /** As {@link hasJoined}, but retries until a member answers. */
   async hasJoinedAfterAll(member: string, log: Log): Promise<boolean> {
     for (;;) {
       try {

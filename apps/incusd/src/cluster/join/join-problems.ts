@@ -9,10 +9,10 @@ import type { Examination } from '../../member/joining-messages.js';
 import type { OwnParts } from './own-parts.js';
 import { whyUnreachable } from './reachability.js';
 
-/** The log of the cluster begins with so much; a snapshot of the database and the database itself come beside it. */
+/** The initial size of the cluster log. The database and one snapshot of it need space, too. */
 const LOG_BYTES = 64 * 1024 * 1024;
 
-/** @param folder Of the databases. */
+/** @param folder The directory of the databases. */
 export async function roomProblems(folder: string, { databaseBytes }: Examination): Promise<string[]> {
   const { bavail, bsize } = await statfs(folder);
   const neededBytes = LOG_BYTES + 2 * databaseBytes;
@@ -22,8 +22,8 @@ export async function roomProblems(folder: string, { databaseBytes }: Examinatio
 }
 
 /**
- * What keeps this server from having its part of everything that the cluster has.
- * @param given Values of member-specific keys, as the operator said them.
+ * Why this server cannot provide the cluster's pools and networks.
+ * @param given The operator's values for member-specific keys.
  */
 export async function problemsHere(
   { keys, pools, networks, members }: Examination,
@@ -56,7 +56,7 @@ export async function problemsHere(
   ];
 }
 
-/** The daemon removes what is empty: volumes are there that its database does not know. */
+/** The daemon removes empty pool directories, so this one holds volumes that its database does not know. */
 export function lostPoolProblems(
   { dir, storagePools }: Pick<Paths, 'dir' | 'storagePools'>,
   { pools }: Examination,
@@ -72,7 +72,7 @@ export function lostPoolProblems(
     );
 }
 
-/** What the server has already cannot be somewhere else because it joins. */
+/** A join cannot change the source of an existing pool or network. */
 function differenceTo(own: OwnParts, { entity, name, key, value }: ClusterMemberConfigKey): string[] {
   const before = own.keys.filter((one) => one.entity === entity && one.name === name);
   const isSame = before.some((one) => (one.key === key || one.key === `volatile.initial_${key}`) && one.value === value);
@@ -82,7 +82,7 @@ function differenceTo(own: OwnParts, { entity, name, key, value }: ClusterMember
   return [`${what} ${name} already exists on this server with ${key}=${present}: leave ${key} empty`];
 }
 
-/** A bridge is made under its name; others are on an interface that has to be there. */
+/** A bridge needs its name to be free. Other networks need their parent interface. */
 function interfaceProblems(
   name: string,
   type: string,
@@ -101,7 +101,7 @@ function interfaceProblems(
   return isThere(parent) ? [] : [`The parent interface ${parent} of network ${name} does not exist on this server`];
 }
 
-/** Each listens for clients and, at another port, for the log of the cluster. */
+/** Each member has one port for the API and one for the cluster log. */
 async function unreachableMembers(members: Examination['members']): Promise<string[]> {
   const problems = await Promise.all(
     members.flatMap(({ name, address, raftAddress }) =>

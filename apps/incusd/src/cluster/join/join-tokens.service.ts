@@ -22,18 +22,18 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { everyRound } from '../../member/rounds.js';
 
 const SWEEP_MS = 1_000;
-/** By `nodes` this server becomes a member, and may show them. */
+/** A change of `nodes` may make this server a member, which then shows the tokens. */
 const TABLES: ReadonlySet<string> = new Set(['nodes_tokens', 'nodes']);
 
 /**
- * One-time tokens with which a machine becomes a member. A token is a row; the operation that shows it is on every member, so
- * that it can be listed and revoked whatever became of the member that made it.
+ * One-time join tokens. A token is a database row, and every member shows an operation for it, so that clients can list and revoke it even
+ * if the member that issued it is down.
  */
 @Injectable()
 export class JoinTokens {
-  /** What shows the tokens here, by its id. */
+  /** The operations that show tokens on this member, by operation id. */
   private readonly operations = new Map<string, Operation>();
-  /** Who makes tokens here right now, by the ids of their operations. */
+  /** The callers that are issuing tokens here right now, by operation id. */
   private readonly makers = new Map<string, Caller>();
   private unwatch: (() => void) | undefined;
   private endRounds = (): void => undefined;
@@ -65,7 +65,7 @@ export class JoinTokens {
     this.endRounds();
   }
 
-  /** @returns The operation that shows a token with which one machine becomes the member `name`, once. */
+  /** @returns The operation that shows a token with which one server can join as `name`. */
   async invite(caller: Caller, name: string): Promise<Operation> {
     this.members.requireClustered('This server');
     requireName(instanceNameError, name);
@@ -88,9 +88,9 @@ export class JoinTokens {
     }
   }
 
-  /** Shows what there is, and no more what is gone, wherever it was made or used. */
+  /** Makes the operations match the tokens in the database. */
   private follow(): void {
-    // While this server joins it has another key than the cluster, and could not read them.
+    // A joining server does not have the cluster's key yet, and cannot decrypt them.
     const listed = this.thisMember.isClustered ? this.store.readNow(listJoinTokens) : [];
     const tokens = new Map(listed.map((token) => [token.operation, token]));
     for (const token of tokens.values()) this.show(token);
@@ -122,7 +122,7 @@ export class JoinTokens {
     return operation;
   }
 
-  /** The leader does it for all. Whoever shows an expired token is refused before that. */
+  /** Only the leader deletes expired tokens. They are refused before that, too. */
   private async sweep(): Promise<void> {
     if (this.operations.size === 0 || this.store.log.status().role !== 'leader') return;
     const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, Date.now()));

@@ -12,8 +12,8 @@ import { StoreOf } from '../../store.port.js';
 import type { OwnParts } from './own-parts.js';
 
 /**
- * What lies on a server that joins a cluster: instances, volumes, images, forwards, and its part of pools and networks. All of it stays
- * where it is, and what runs goes on running: only the rows move, from the server's own database to that of the cluster.
+ * The instances, volumes, images, forwards, pools and networks of a joining server. Their data stays in place and instances keep running:
+ * only the rows move from the server's database to the cluster's.
  */
 @Injectable()
 export class OwnContent {
@@ -24,13 +24,13 @@ export class OwnContent {
     @Inject(InstanceRecovery) private readonly instances: InstanceRecovery,
   ) {}
 
-  /** To be called before the database is exchanged: another one does not know what is here, and nothing of it is to be removed for that. */
+  /** Call before the database is replaced. Keeps the reconcilers from removing objects that the new database does not know yet. */
   async hold(): Promise<void> {
     await this.pools.hold();
     await this.networks.hold();
   }
 
-  /** @param hasJoined Else the database is the server's own again. */
+  /** @param hasJoined False if the server is back on its own database. */
   async release(hasJoined: boolean): Promise<void> {
     try {
       if (hasJoined) await this.instances.followDatabase();
@@ -41,9 +41,9 @@ export class OwnContent {
   }
 
   /**
-   * Gives the server its part of everything that the cluster has. Pools that it has already are taken as they are; networks are
-   * known to the host by the member's name, so they come when it is one.
-   * @param given Values of member-specific keys, for what it does not have yet.
+   * Creates the cluster's pools on this server, and keeps those that exist. Networks follow after the join, because the host knows them by
+   * the member's name.
+   * @param given Values of member-specific keys for new pools and networks.
    * @throws Fault `conflict`
    */
   async enter(nodeId: number, content: Pick<MemberContent, 'own'>, own: OwnParts, given: readonly ClusterMemberConfigKey[]): Promise<void> {

@@ -4,7 +4,7 @@ import { parseHostPort } from '@incus/base/host-port.js';
 
 const ANSWER_MS = 3_000;
 
-/** Whether somebody accepts connections there. @param address `host:port`, IPv6 in brackets. @returns Why not; undefined when it is so. */
+/** Tries a TCP connection. @param address `host:port`, IPv6 in brackets. @returns The reason if it fails. */
 export function whyUnreachable(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect(parseHostPort(address));
@@ -28,7 +28,7 @@ const WORDS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'no answer',
 };
 
-/** What keeps an address from being used, in an operator's words. */
+/** A socket error in an operator's words. */
 export function wordsFor(error: unknown): string {
   const cause = error instanceof Fault && error.cause !== undefined ? error.cause : error;
   return WORDS[(cause as NodeJS.ErrnoException).code ?? ''] ?? messageOf(cause);

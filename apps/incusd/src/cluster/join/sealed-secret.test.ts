@@ -8,7 +8,7 @@ test('a sealed secret is opened with the same key only', () => {
   expect(openSecret('another key', sealed)).toBeUndefined();
 });
 
-test('what is no sealed secret is not opened', () => {
+test('malformed input does not decrypt', () => {
   expect(openSecret('a key', '')).toBeUndefined();
   expect(openSecret('a key', `A${sealSecret('a key', 'a secret').slice(1)}`.replace(/.{4}$/, 'AAAA'))).toBeUndefined();
 });

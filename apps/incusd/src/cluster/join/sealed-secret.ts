@@ -5,8 +5,8 @@ const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
 /**
- * A secret as it lies in the replicated database: every member can read it, as all have the cluster's private key, and nobody who
- * comes by a copy of the database alone.
+ * Encrypts a secret for the replicated database. Every member can decrypt it with the cluster's private key; a copy of the database alone
+ * does not reveal it.
  * @param privateKey PEM.
  * @returns Base64 of nonce, tag and text.
  */

@@ -8,7 +8,7 @@ import { farewellTo, formerNodeOf } from './farewell.js';
 
 const TABLES: ReadonlySet<string> = new Set(['nodes_identities', 'nodes_former']);
 
-/** Keeps the log's address book as the database has it: who is added is listened to at once, who is removed no more. */
+/** Keeps the log's address book equal to the database: the log accepts added members at once, and refuses removed ones. */
 export class AddressBook {
   private stopWatching: (() => void) | undefined;
 
@@ -29,7 +29,7 @@ export class AddressBook {
     this.stopWatching?.();
   }
 
-  /** This member has everything that the log's others have, and so knows them by itself. */
+  /** Call when this member has caught up with the log: its database now lists all members. */
   caughtUp(): void {
     if (this.local.introduced().length === 0) return;
     this.local.logIsRefilled();
@@ -37,7 +37,7 @@ export class AddressBook {
   }
 
   private follow(): void {
-    // Alone nobody is talked to, and nothing listens.
+    // A standalone server has no peers and no listener.
     const peers = this.store.readNow(peersOf);
     if (peers.length === 0) return;
     this.store.log
@@ -51,7 +51,7 @@ export const peersOf = (view: Parameters<typeof listNodes>[0]): LogPeer[] =>
     identity === undefined ? [] : [{ id: identity.member, address: identity.raftAddress, fingerprint: identity.fingerprint }],
   );
 
-/** What an operator said while nothing ran, and the database does not know yet, goes before what the database has. */
+/** An operator's offline changes override the database until they are written to it. */
 export function knownHere(local: Pick<LocalStore, 'moves' | 'givenUp' | 'introduced'>, peers: readonly LogPeer[]): LogPeer[] {
   const givenUp = new Set(local.givenUp().map((one) => one.member));
   const moves = local.moves();
@@ -61,7 +61,7 @@ export function knownHere(local: Pick<LocalStore, 'moves' | 'givenUp' | 'introdu
     .map((peer) => ({ ...peer, address: moves.find((move) => move.member === peer.id)?.raftAddress ?? peer.address }));
 }
 
-/** Who is told that it is no member any more, given what the database knows and what an operator said. */
+/** The former members, which get a removal notice when they connect: by the database and the operator's offline changes. */
 export function formerHere(local: Pick<LocalStore, 'givenUp'>, former: readonly FormerNode[]): LogFormerPeer[] {
   const givenUp = local.givenUp();
   const others = former.filter((one) => !givenUp.some(({ member }) => member === one.member));

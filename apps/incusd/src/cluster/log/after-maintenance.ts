@@ -9,8 +9,8 @@ import { formerNodeOf } from './farewell.js';
 const PAUSE_MS = 1_000;
 
 /**
- * What an operator decided while nothing ran gets into the cluster's database as soon as there is a majority: other addresses,
- * and who was given up when a member went on alone. Every member does it; whoever comes second finds it done.
+ * Writes an operator's offline changes to the cluster database as soon as there is a quorum: new addresses, and the members that were
+ * dropped in a recovery. Every member tries; later ones find nothing left to do.
  */
 export class AfterMaintenance {
   private readonly stopped = new AbortController();
@@ -21,7 +21,7 @@ export class AfterMaintenance {
     private readonly log: Log,
   ) {}
 
-  /** Nobody waits for it: without a majority the daemon has to start all the same. */
+  /** Runs in the background: the daemon has to start without a quorum, too. */
   start(): void {
     if (this.local.moves().length === 0 && !this.local.hasUnsettled()) return;
     void this.untilDone();
@@ -60,7 +60,7 @@ export class AfterMaintenance {
   }
 }
 
-/** Members may have exchanged their addresses, and no two have the same at any time. */
+/** Members may have swapped their addresses, which must be unique at every step. */
 function moveAll(tx: Tx, moves: readonly RaftMove[]): void {
   const due = moves.flatMap((move) => {
     const node = findNodeOfMember(tx, move.member);

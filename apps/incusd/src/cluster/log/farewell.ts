@@ -8,11 +8,11 @@ import { everyRound } from '../../member/rounds.js';
 
 const EVERY_MS = 500;
 
-/** What somebody is told who was a member once and calls. It is read by whoever wonders about that machine, years later perhaps. */
+/** The notice that a former member gets when it connects. An operator may read it years later. */
 export const farewellTo = ({ member, fingerprint, name, reason, leftAt }: FormerNode): LogFormerPeer => ({
   id: member,
   fingerprint,
-  // A majority removed it: going on alone later does not make it a member again.
+  // A quorum removed it, and a later recovery does not make it a member again.
   sinceMs: reason === 'removed' ? Number.MAX_SAFE_INTEGER : Date.parse(leftAt),
   farewell:
     reason === 'removed'
@@ -20,7 +20,7 @@ export const farewellTo = ({ member, fingerprint, name, reason, leftAt }: Former
       : `cluster member "${name}" was dropped at ${leftAt}, when another member was recovered as the only one`,
 });
 
-/** As the database has it. */
+/** The former members in the database. */
 export const formerNodeOf = ({ member, name, fingerprint, givenUpAt }: GivenUp): FormerNode => ({
   member,
   name,
@@ -29,7 +29,7 @@ export const formerNodeOf = ({ member, name, fingerprint, givenUpAt }: GivenUp):
   leftAt: givenUpAt,
 });
 
-/** Why this server can do nothing any more. Undefined: it can. */
+/** Why this server refuses all requests; undefined while it is a member. */
 export function dismissal({ role, farewell }: LogStatus): Fault | undefined {
   if (role !== 'stopped') return undefined;
   const why = farewell ?? 'it was removed from the cluster';
@@ -39,10 +39,10 @@ export function dismissal({ role, farewell }: LogStatus): Fault | undefined {
   );
 }
 
-/** A member that was asked to leave is a server of its own before that. */
+/** A member that was reset by its removal is standalone before this time is over. */
 const LOOKS_BEFORE_TOLD = 10;
 
-/** Writes into the daemon's log that it was removed, once each time: somebody has to do something about it. */
+/** Logs once that this member was removed, because the operator has to act. */
 export class DismissalWatch {
   private endRounds = (): void => undefined;
   private told = '';

@@ -4,12 +4,12 @@ import type { LogMembershipChange, ReplicatedLog } from '@incus/cluster/ports/re
 
 const PAUSE_MS = 50;
 
-/** They pass when whoever was first is done, or the member has read what it missed. */
+/** These errors end when the earlier change completes, or when this member has caught up. */
 const PASSING: ReadonlySet<unknown> = new Set(['change-pending', 'not-caught-up', 'not-ready', 'transferring', 'busy']);
 
 /**
- * Changes the log's membership, waiting for other changes: the log takes one at a time. What is so already is done.
- * @throws Fault The last reason, once `signal` is aborted; any other at once.
+ * Changes the log's membership. The log takes one change at a time, so this waits for others. A change that is in effect succeeds.
+ * @throws Fault The last transient error once `signal` aborts; any other error at once.
  */
 export async function changeLog(log: Pick<ReplicatedLog, 'change'>, change: LogMembershipChange, signal: AbortSignal): Promise<void> {
   for (;;) {
@@ -20,7 +20,7 @@ export async function changeLog(log: Pick<ReplicatedLog, 'change'>, change: LogM
       if (reason === 'already-so' || (reason === 'no-such-member' && change.kind === 'remove')) return;
       if (!PASSING.has(reason) || signal.aborted) throw error;
     }
-    // Whoever asks at the same time should not meet again.
+    // Jitter keeps concurrent callers from colliding again.
     await pause(PAUSE_MS * (1 + Math.random()));
   }
 }

@@ -31,7 +31,7 @@ const identity = async (): Promise<string> => {
   return found.cluster;
 };
 
-test('a log is begun once, wherever the first start was interrupted', async () => {
+test('the log is created once, wherever the first start was interrupted', async () => {
   await expect(logs.open(place, [])).rejects.toThrow('The log of the database is missing');
   // Interrupted while the log was made, and while the replica was.
   mkdirSync(join(databases, 'raft.new'));
@@ -45,7 +45,7 @@ test('a log is begun once, wherever the first start was interrupted', async () =
   expect(await identity()).toBe(cluster);
 });
 
-test('where something is in the database, or others are in the cluster, a missing log was lost', async () => {
+test('a missing log counts as lost if the database has content or the cluster has other members', async () => {
   replicaAt(7);
   await logs.beginIfNew(place, replica);
   await expect(logs.open(place, [])).rejects.toMatchObject({

@@ -13,7 +13,7 @@ import type { ServerCertificate } from '../../member/certificate.js';
 
 export const MemberLogsOf = port('MemberLogs');
 
-/** The log's streams have a port of their own: they must not wait for the API's. This far from that of the API. */
+/** Offset of the log's port from the API's. The log has its own port, so that its streams never wait for API traffic. */
 const PORT_DISTANCE = 10_000;
 
 export interface OpenedLog {
@@ -34,7 +34,7 @@ export class MemberLogs {
     return join(this.databases, place.folder);
   }
 
-  /** The log that is there. @throws Fault `internal`, with what to do: there is none, or nobody can tell whose it is. */
+  /** Opens the existing log. @throws Fault `internal` with advice: the log is missing, or its owner is unknown */
   async open(place: LogPlace, peers: readonly LogPeer[], former: readonly LogFormerPeer[] = []): Promise<OpenedLog> {
     const identity = await RaftLog.identityIn(this.folderOf(place));
     if (identity === undefined) throw lostLog(place);
@@ -42,9 +42,8 @@ export class MemberLogs {
   }
 
   /**
-   * A new installation is given its log. Everything in a database came by way of a log, so where there is something and no log,
-   * that was lost, and is none to be begun anew: the database would be, too.
-   * @param database The replica.
+   * Creates the log of a new installation. A database with content but no log has lost its log: a new one would reset the database.
+   * @param database Path of the replica.
    */
   async beginIfNew(place: LogPlace, database: string): Promise<void> {
     const folder = this.folderOf(place);
@@ -52,7 +51,7 @@ export class MemberLogs {
     await beginLog(folder);
   }
 
-  /** A log that a member of another cluster begins with: it knows nobody, and waits to be told. */
+  /** Creates the empty log of a joining member, which learns the membership from the leader. */
   openToJoin(place: LogPlace, identity: RaftIdentity, peers: readonly LogPeer[]): OpenedLog {
     return this.openAs(place, identity, 'join', peers);
   }
@@ -81,8 +80,8 @@ export class MemberLogs {
 }
 
 /**
- * A new log, on disk when this returns: that of a group of one, which is the same thing as a larger one, only that nobody else
- * is in it. Whoever changes the place of the log does so after this: a place without a log is one that was lost.
+ * Creates the log of a single-member group and syncs it to disk. Callers record the log's location only afterwards, because a recorded
+ * location without a log counts as a lost log.
  */
 export async function beginLog(folder: string): Promise<void> {
   const member = memberId(freshId());

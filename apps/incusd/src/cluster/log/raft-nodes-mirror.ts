@@ -10,8 +10,8 @@ import { standbysOf } from './voter-choice.js';
 const EVERY_MS = 500;
 
 /**
- * Keeps in the local database who the log's members are and where: for tools, while the daemon does not run. A member that
- * is in the log, and not in the cluster's database any more, stays as it was last known, so that it can be removed by that.
+ * Copies the log's members and their addresses to the local database, for tools that run while the daemon is stopped. A member that is
+ * still in the log but gone from the cluster database keeps its last entry, so that an operator can remove it by its address.
  */
 export class RaftNodesMirror {
   private endRounds = (): void => undefined;
@@ -36,7 +36,7 @@ export class RaftNodesMirror {
     this.round();
   }
 
-  /** As the members are now they are found while this one is away. */
+  /** Stores the current members, for use while this daemon is stopped. */
   stop(): void {
     this.endRounds();
     this.round();
@@ -70,7 +70,7 @@ export class RaftNodesMirror {
       const last = this.local.raftNodes().find((one) => one.member === id);
       return last === undefined ? [] : [{ ...last, role }];
     });
-    // Its address may be somebody else's by now.
+    // A different member may have its address by now.
     const unique = rows.filter(
       (row, at) => !rows.some((other, index) => index < at && (other.address === row.address || other.id === row.id)),
     );

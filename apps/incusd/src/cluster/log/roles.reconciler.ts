@@ -66,7 +66,7 @@ export class RolesReconciler {
     await changeLog(log, { kind: 'promote', member: heir.id }, timeout);
     const successor = status.members.find((one) => one.kind === 'voter' && one.id !== status.self && one.reachable) ?? heir;
     if (log.status().role === 'leader') await log.transferLeadership(successor.id);
-    // A leader that may not vote could not lead.
+    // Only a voter can lead.
     while (log.status().role === 'leader' || log.status().leader === undefined) await pause(10, undefined, { signal: timeout });
     await changeLog(log, { kind: 'demote', member: status.self }, timeout);
     this.log.info({ heir: heir.id }, 'another member replaced this one as a voter');
@@ -99,7 +99,7 @@ export class RolesReconciler {
     }
   }
 
-  /** A leader without room takes no changes. @returns Whether another voter can lead. */
+  /** A leader with a full disk accepts no changes. @returns Whether a different voter can lead. */
   private async leaveTheLead(status: LogStatus): Promise<boolean> {
     const heir = status.members.find((one) => one.kind === 'voter' && one.id !== status.self && one.reachable && one.isFull !== true);
     if (heir === undefined) return false;
@@ -115,7 +115,7 @@ export class RolesReconciler {
 
   private factsOf(): MemberFacts {
     const domains = new Map(nodesNow(this.store).map((node) => [node.identity?.member, node.failureDomain]));
-    // Somebody who is in the log only is nobody's neighbour.
+    // A log member without a database row has no failure domain to share.
     return {
       isGone: (id) => this.peers.silentWhileLeadingMs(id) > VOTER_PATIENCE_MS || this.fullMs(id) > VOTER_PATIENCE_MS,
       isLeaving: (id) => this.peers.hasLeft(id) || this.fullSinceMs.has(id),

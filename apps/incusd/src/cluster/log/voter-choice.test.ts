@@ -43,7 +43,7 @@ test.each([
   expect(change(status)).toBe(expected);
 });
 
-test('domains: the one without a voter first, and no two voters in one while another is free', () => {
+test('voters spread over failure domains, beginning with a domain that has none', () => {
   const status = group('v', 'v', 'V', 'l', 'l');
   const of = (domains: Readonly<Record<string, string>>, who = status): string => {
     const found = nextChange(who, 3, facts(domains));
@@ -55,17 +55,17 @@ test('domains: the one without a voter first, and no two voters in one while ano
   expect(of({ v0: 'a', v1: 'a', v2: 'b', l3: 'a' }, group('v', 'v', 'v', 'l'))).toBe('none');
 });
 
-test('the first few learners that are there are stand-bys', () => {
+test('the first few online learners are standby members', () => {
   const isThere = (id: string): boolean => !id.startsWith('L');
   expect([...standbysOf(group('v', 'L', 'l', 'l', 'l'), 2, isThere)]).toEqual(['l2', 'l3']);
   expect(standbysOf(group('v', 'l'), 0, isThere).size).toBe(0);
 });
 
-test('fewer voters are wanted than there are', () => {
+test('surplus voters are demoted', () => {
   expect(change(group('v', 'v', 'v', 'v', 'v'), 3)).toBe('demote v4');
 });
 
-test('whatever the group, changes come to an end and never take the leader its vote', () => {
+test('for any group the changes converge and never demote the leader', () => {
   for (const size of [1, 2, 3, 4, 5, 7]) {
     for (let mask = 0; mask < 2 ** (size - 1); mask++) {
       let status = group('v', ...Array.from({ length: size - 1 }, (_, at) => ((mask >> at) % 2 === 0 ? 'l' : 'v')));

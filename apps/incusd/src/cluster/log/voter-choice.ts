@@ -1,12 +1,12 @@
 import type { LogMemberStatus, LogStatus } from '@incus/cluster/ports/replicated-log.js';
 
-/** What is known of members besides the log's own view; each by its id in the log. */
+/** Facts about members that the log does not know, by their log ids. */
 export interface MemberFacts {
-  /** Away, or without room on its disk, for so long that another one should vote in its place. */
+  /** Offline or with a full disk for so long that a different member should replace it as a voter. */
   isGone(id: string): boolean;
-  /** Said that it is about to go, is out of reach, or has no room on its disk. */
+  /** About to stop, unreachable, or with a full disk. */
   isLeaving(id: string): boolean;
-  /** Members of one are likely to be lost together. */
+  /** Members of one failure domain are likely to fail together. */
   domainOf(id: string): string;
 }
 
@@ -17,7 +17,7 @@ export interface RoleChange {
 
 const votersOf = (status: LogStatus): LogMemberStatus[] => status.members.filter((member) => member.kind === 'voter');
 
-/** Learners that could vote, whoever spreads the voters best first. */
+/** Learners that could vote, sorted by how well they spread the voters over failure domains. */
 export function heirsOf(status: LogStatus, facts: MemberFacts, without?: string): LogMemberStatus[] {
   const present = votersOf(status).filter((member) => member.id !== without && !facts.isGone(member.id));
   const crowd = (id: string): number => present.filter((voter) => facts.domainOf(voter.id) === facts.domainOf(id)).length;
@@ -30,9 +30,9 @@ export function heirsOf(status: LogStatus, facts: MemberFacts, without?: string)
 }
 
 /**
- * What the leader should change next: as many voters as are wanted, none that is gone while another could vote, and no two in
- * one failure domain while another domain has none. An even number of voters survives no more losses than the odd one below
- * it, and needs one more for a majority.
+ * The leader's next membership change. It aims at the configured number of voters, no offline voter while a learner could vote, and no two
+ * voters in one failure domain while a different domain has none. It avoids an even number of voters, which survives no more failures than
+ * the odd number below it and needs a larger quorum.
  */
 export function nextChange(status: LogStatus, votersMax: number, facts: MemberFacts): RoleChange | undefined {
   const voters = votersOf(status);
@@ -46,11 +46,11 @@ export function nextChange(status: LogStatus, votersMax: number, facts: MemberFa
   const leaving = gone.find((member) => member.id !== status.self);
   if (leaving !== undefined && voters.length > 1 && (voters.length % 2 === 0 || voters.length > votersMax))
     return { kind: 'demote', member: leaving.id };
-  // A leader that is to go needs another voter to lead.
+  // A leader that is about to stop needs a voter to succeed it.
   const extra = facts.isGone(status.self) ? undefined : mostCrowded(status, facts);
   const isEvenForNothing = voters.length % 2 === 0 && heir === undefined && (voters.length > 2 || status.members.length === 2);
   if (extra !== undefined && (voters.length > votersMax || isEvenForNothing)) return { kind: 'demote', member: extra.member.id };
-  // The wanted number is there. Whoever is moved to a free domain comes first, whose place it takes goes in the next round.
+  // There are enough voters. Promote a learner in a free domain now; the next round demotes the voter that it replaces.
   if (heir !== undefined && extra !== undefined && extra.crowd > 1 && gone.length === 0 && voters.length === votersMax) {
     const isFree = !voters.some((voter) => facts.domainOf(voter.id) === facts.domainOf(heir.id));
     if (isFree) return { kind: 'promote', member: heir.id };
@@ -58,7 +58,7 @@ export function nextChange(status: LogStatus, votersMax: number, facts: MemberFa
   return undefined;
 }
 
-/** The voter that is missed least, never the leader. */
+/** The voter that is needed least, never the leader. */
 function mostCrowded(status: LogStatus, facts: MemberFacts): { readonly member: LogMemberStatus; readonly crowd: number } | undefined {
   const voters = votersOf(status);
   const crowd = (id: string): number => voters.filter((voter) => facts.domainOf(voter.id) === facts.domainOf(id)).length;
@@ -68,7 +68,7 @@ function mostCrowded(status: LogStatus, facts: MemberFacts): { readonly member: 
     .toSorted((a, b) => b.crowd - a.crowd || b.at - a.at)[0];
 }
 
-/** Of the learners that are there the first few are ready to vote, and shown so; the others just follow. */
+/** The first few online learners are shown as standby members. */
 export function standbysOf(status: LogStatus, standbysMax: number, isThere: (id: string) => boolean): ReadonlySet<string> {
   const learners = status.members.filter((member) => member.kind === 'learner' && isThere(member.id));
   return new Set(learners.slice(0, standbysMax).map((member) => member.id));

@@ -19,11 +19,10 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 
 /**
- * The certificate that all members show to clients: replaced on all of them, without one refusing another meanwhile.
- *
- * 1. First every member learns that the new one will count as well, then it takes the place of the old one, which goes on
- *    counting between members until the next replacement.
- * 2. The database has it: whoever missed the change takes it over when it follows again, at a start before it listens.
+ * Replaces the certificate that all members show to clients, while members keep accepting each other.
+ * 1. Every member first learns to accept the new certificate. It then replaces the old one, which members accept until the next
+ * replacement.
+ * 2. The database holds the certificate: a member that missed the change installs it when it catches up, or at its start before it listens.
  */
 @Injectable()
 export class ClusterCertificateService {
@@ -43,7 +42,7 @@ export class ClusterCertificateService {
     @Log private readonly log: Log,
   ) {}
 
-  /** Before anything listens. */
+  /** Call before any listener opens. */
   async start(): Promise<void> {
     await this.reconcile();
     this.unwatch = this.store.watch(
@@ -59,8 +58,8 @@ export class ClusterCertificateService {
   }
 
   /**
-   * @param isForced Members may be away: they take it over when they come back, and show the old one until then.
-   * @throws Fault `invalid`; `unavailable` when a member is away.
+   * @param isForced Allows offline members, which show the old certificate until they return.
+   * @throws Fault `invalid`; `unavailable` if a member is offline
    */
   async replace(caller: Caller, put: ClusterCertificatePut, isForced: boolean): Promise<void> {
     this.members.requireClustered();
@@ -84,7 +83,7 @@ export class ClusterCertificateService {
     if (!isForced) this.refuseWithout();
     const old = this.shown.fingerprint;
     await this.store.transaction(async (tx) => this.accept(tx, [fingerprint, old]));
-    // Whoever does not answer now may have gone a moment ago.
+    // A member may have failed since its last heartbeat.
     await this.reconcilers.make('certificate', 0, { isEverybody: !isForced });
     await this.store.transaction(async (tx) => {
       putClusterCertificate(tx, { certificate, key, accepted: [fingerprint, old] });
@@ -94,7 +93,7 @@ export class ClusterCertificateService {
     await this.reconcilers.make('certificate', 0);
   }
 
-  /** Takes over what the database has. Resolves when this member shows it. */
+  /** Installs the certificate of the database. Resolves when this member shows it. */
   reconcile(): Promise<void> {
     const turn = this.turn.then(() => this.takeOver());
     this.turn = turn.catch(() => undefined);
@@ -135,7 +134,7 @@ export class ClusterCertificateService {
   }
 }
 
-/** @returns The fingerprint. @throws Fault `invalid`: they are no certificate and its key. */
+/** @returns The fingerprint. @throws Fault `invalid` unless the texts are a certificate and its key */
 function checkPair(certificate: string, key: string): string {
   checkKeyPair({ pem: certificate, name: 'The certificate' }, { pem: key, name: 'The key' }, Date.now());
   return fingerprintOfPem(certificate);

@@ -17,7 +17,7 @@ import { dropFormerSettings } from './former-settings.js';
 import { beginLog, type MemberLogs, MemberLogsOf } from '../log/member-log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 
-/** Makes a removed member a server of its own again, with an empty database. */
+/** Makes a removed member standalone again, with an empty database. */
 @Injectable()
 export class ClusterLeave {
   constructor(
@@ -35,9 +35,9 @@ export class ClusterLeave {
   ) {}
 
   /**
-   * A new log in a folder of its own; once the place is written down, a start goes on with it. Networks and pools go as they
-   * do whenever the database does not know them any more.
-   * @param caller The member that saw to the removal.
+   * Starts a new log in a new directory. Once that directory is recorded, every later start uses it. The reconcilers remove the networks
+   * and pools, which the new database does not have.
+   * @param caller The member that runs the removal.
    */
   async run(caller: Caller): Promise<void> {
     if (caller.identity.kind !== 'member') throw new Fault('forbidden', 'not authorized');
@@ -58,7 +58,7 @@ export class ClusterLeave {
     await rm(this.logs.folderOf(before), { recursive: true, force: true });
     const requestor = { ...caller, project: '' };
     await this.store.transaction(async (tx) => tx.emit(lifecycleEvent(requestor, { action: 'cluster-disabled', path: ['cluster'] })));
-    // The answer to whoever asked may be on its way through the listener that is to go.
+    // The reply to this request may still be passing through the listener that closes.
     setImmediate(() => {
       this.https
         .listenOn({ cluster: '' })

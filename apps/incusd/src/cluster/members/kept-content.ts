@@ -12,19 +12,19 @@ import type { ServerCertificate } from '../../member/certificate.js';
 import type { ThisMember } from '../../member/this-member.js';
 import { keepFormerSettings } from './former-settings.js';
 
-/** The database of the cluster as the server had it when it left: its next start takes over what lies on the server. */
+/** The cluster database at the time when this server left. The next start imports the server's own objects from it. */
 export const keptDatabase = ({ database }: Pick<Paths, 'database'>): string => join(dirname(database), 'db.bin.to-keep');
 
 /**
- * At the first start after `incusd cluster leave`: instances, volumes, pools and networks of this server get into its own
- * database, before anything looks for what belongs to nobody. An interrupted start does it again.
+ * At the first start after `incusd cluster leave`, imports this server's instances, volumes, pools and networks into its new database. Runs
+ * before the sweepers look for orphans. An interrupted start repeats it.
  */
 export async function takeKeptContent(
   paths: Paths,
   { store, thisMember, identity, log }: { store: Store; thisMember: ThisMember; identity: ServerCertificate; log: Log },
 ): Promise<void> {
   const path = keptDatabase(paths);
-  // The server was told to leave, and nothing came of it.
+  // The command to leave did not complete.
   if (!existsSync(path) || thisMember.isClustered) return rm(path, { force: true });
   const kept = readKept(path, identity);
   if (kept === undefined) {

@@ -5,7 +5,7 @@ import { invalid } from '@incus/base/fault.js';
 
 export const MEMBER_CONFIG_CHECKS: Readonly<Record<string, Check>> = { 'scheduler.instance': optional(oneOf('all', 'group', 'manual')) };
 
-/** What each key of a cluster member does and what holds while it is not set. */
+/** Descriptions and defaults of the keys of a cluster member. */
 export const MEMBER_CONFIG_TEXTS: KeyTexts = {
   'scheduler.instance': [
     'Which new instances the scheduler places here: `all`, those for one of its groups (`group`), or none (`manual`).',

@@ -56,11 +56,11 @@ test('a member that falls silent is suspected first, and offline after the thres
   });
 });
 
-test('a member that stops is not reachable, although it was heard a moment ago', () => {
+test('a stopping member is unreachable despite a recent heartbeat', () => {
   expect(healthOf(node(), { ...observed(true), hasLeft: true }, 20_000)).toMatchObject({ status: 'Online', isReachable: false });
 });
 
-test('maintenance shows, unless nothing is heard at all', () => {
+test('a member in maintenance is shown so, unless it is offline', () => {
   expect(healthOf(node('evacuated'), observed(true), 20_000).status).toBe('Evacuated');
   expect(healthOf(node('evacuated'), observed(false, 30_000), 20_000).status).toBe('Offline');
 });

@@ -16,12 +16,12 @@ export interface Observation {
   readonly nowMs: number;
 }
 
-/** The state of a member as operators see it. @param thresholdMs Without a heartbeat for so long it is offline. */
+/** The status that operators see. @param thresholdMs A member without a heartbeat for this long is offline. */
 export function healthOf(node: NodeRecord, { status, sinceHeartbeatMs, hasLeft, nowMs }: Observation, thresholdMs: number): Health {
   const member = node.identity?.member ?? '';
   const inLog = status.members.find((one) => one.id === member);
   const isReachable = !hasLeft && (member === status.self || inLog?.reachable === true);
-  // It was given up, or its removal was not finished: nobody listens to it any more.
+  // A recovery dropped it, or its removal did not finish.
   if (!isReachable && inLog === undefined)
     return { status: 'Offline', message: 'No heartbeat: the member is no longer in the cluster log', isReachable };
   const silentMs = isReachable ? 0 : sinceHeartbeatMs;

@@ -4,7 +4,7 @@ import { listNetworks, MEMBER_NETWORK_KEYS } from '@incus/db/repositories/networ
 import { listStoragePools, MEMBER_POOL_KEYS } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
-/** What each member has of its own in pools and networks: a new one is asked for its values. */
+/** The member-specific keys of pools and networks, for which a joining server is asked. */
 export function memberKeysOf(view: View, member: { readonly id: number; readonly name: string }): ClusterMemberConfigKey[] {
   const pools = listStoragePools(view, member.id).flatMap(({ name, config }) => keysOf('storage-pool', name, config, MEMBER_POOL_KEYS));
   const networks = listNetworks(view, member.name, undefined).flatMap(({ name, config }) =>

@@ -17,13 +17,13 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { removalNotices } from './settings-notices.js';
 import { heirsOf } from '../log/voter-choice.js';
 
-/** All changes of the log's membership together. */
+/** Deadline for all membership changes of one removal. */
 const MEMBERSHIP_MS = 15_000;
 const ANSWER_MS = 5_000;
-/** The member takes its networks and pools down meanwhile. */
+/** Includes the time that the member needs to remove its networks and pools. */
 const LEAVE_MS = 60_000;
 
-/** Takes members out of the cluster, whether or not they are still there. */
+/** Removes members from the cluster, online or not. */
 @Injectable()
 export class MemberRemoval {
   constructor(
@@ -35,10 +35,10 @@ export class MemberRemoval {
   ) {}
 
   /**
-   * Out of the log first: from then on nobody listens to it. Its rows go in the same transaction that announces it; when
-   * that fails, repeating the removal finishes it. Then the member itself becomes a server of its own, and empty; with
-   * `force` it is not asked, and has to be emptied by hand.
-   * @returns Notices about what a forced removal took away.
+   * Removes the member from the log first, which cuts it off. One transaction then deletes its rows and announces the removal; if that
+   * fails, repeating the removal completes it. Last, the member resets itself to an empty standalone server. With `force` it is not
+   * contacted, and the operator has to reset it.
+   * @returns Notices about the settings that a forced removal deleted.
    */
   async remove(caller: Caller, name: string, force: boolean): Promise<string[]> {
     this.members.requireClustered();
@@ -67,7 +67,7 @@ export class MemberRemoval {
     return notices;
   }
 
-  /** Nothing is begun that its own part of would be missing. */
+  /** Refuses to begin if the member could not do its part. */
   private async requireThere(node: NodeRecord): Promise<void> {
     try {
       await this.peers.call(node, 'position', undefined, { timeoutMs: ANSWER_MS });
@@ -81,7 +81,7 @@ export class MemberRemoval {
     }
   }
 
-  /** Nobody can see to its own end. */
+  /** A member cannot remove itself, so it passes the request to a different one. */
   private async askAnother(caller: Caller, node: NodeRecord, force: boolean): Promise<string[]> {
     const [other] = this.peers.reachable();
     if (other === undefined) throw new Fault('unavailable', 'No other cluster member can be reached');
@@ -94,7 +94,7 @@ export class MemberRemoval {
     return answer?.x_notices ?? [];
   }
 
-  /** Whoever votes is replaced before it goes: the last voter cannot go at all. @param id In the log; may be out of it already. */
+  /** A voter is replaced before it leaves, since the last voter cannot leave. @param id Its log id, which may be removed already. */
   async takeOutOfLog(id: string): Promise<void> {
     const { log } = this.store;
     const status = log.status();

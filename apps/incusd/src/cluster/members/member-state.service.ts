@@ -21,9 +21,9 @@ export class MemberStateService {
   ) {}
 
   async get(name: string): Promise<ClusterMemberState> {
-    // A server in no cluster answers by the name that it has in its own database.
+    // A standalone server answers to its name in its own database.
     const node = await this.store.read((view) => getNode(view, name));
-    // Whoever asks gets here by way of the router, unless the member was renamed meanwhile.
+    // The router forwards requests to the named member, which may have been renamed since.
     if (node.id !== this.thisMember.id) throw new Fault('unavailable', `This server is not member ${JSON.stringify(name)}`);
     const usable = this.mounts.names.filter((pool) => this.mounts.isUsable(pool));
     const states = await Promise.all(
@@ -33,7 +33,7 @@ export class MemberStateService {
   }
 }
 
-/** What the kernel tells as `sysinfo(2)`, of the files that say the same. */
+/** The values of `sysinfo(2)`, read from `/proc`. */
 async function systemInfo(): Promise<ClusterMemberSysInfo> {
   const [uptime, load, memory] = await Promise.all(['uptime', 'loadavg', 'meminfo'].map((name) => readFile(`/proc/${name}`, 'utf8')));
   const bytes = (key: string): number => Number(new RegExp(`^${key}:\\s+(\\d+) kB$`, 'm').exec(memory ?? '')?.[1] ?? '0') * 1024;

@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('a server in no cluster tells its state by the name "none", as `incus cluster info none` asks', async () => {
+test('a standalone server reports its state under the name "none", as `incus cluster info none` asks', async () => {
   const state: ClusterMemberState = await slice.ok('GET', '/1.0/cluster/members/none/state');
   expect(state.sysinfo.total_ram).toBeGreaterThan(0);
   expect(Object.keys(state.storage_pools)).toEqual(['p']);

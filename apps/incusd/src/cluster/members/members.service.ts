@@ -28,18 +28,18 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { everyRound } from '../../member/rounds.js';
 import { standbysOf } from '../log/voter-choice.js';
 
-/** Read once for all members that are looked at together. */
+/** Facts that are read once for a whole list of members. */
 interface Settings {
-  /** Silence beyond it is shown as such. */
+  /** A member that is silent for longer is shown as offline. */
   readonly offlineMs: number;
   readonly standbysMax: number;
 }
 
-/** `/1.0/cluster/members`: who is in, how they are, and who may come. */
+/** `/1.0/cluster/members`: the members, their state and their settings. */
 @Injectable()
 export class MembersService {
   private endRounds = (): void => undefined;
-  /** Of which members this leader told last that they are away, or that they are not. */
+  /** Whether this leader last reported each member as offline. */
   private readonly offline = new Map<number, boolean>();
 
   constructor(
@@ -51,7 +51,7 @@ export class MembersService {
   ) {}
 
   start(): void {
-    // The log is another one after a join: asked anew each time.
+    // A join replaces the log, so look it up each time.
     this.endRounds = everyRound(
       () => this.store.log,
       500,
@@ -63,7 +63,7 @@ export class MembersService {
     this.endRounds();
   }
 
-  /** The leader tells of members that are away, and of their return: once each. */
+  /** The leader reports once when a member goes offline, and once when it returns. */
   private watchHealth(): void {
     const status = this.store.log.status();
     if (status.role !== 'leader' || !this.thisMember.isClustered) {
@@ -75,7 +75,7 @@ export class MembersService {
       const entity = { type: 'node', id: node.id } as const;
       const { status: now, message } = this.healthOf(node, settings);
       if (now === 'Offline' && this.offline.get(node.id) !== true) this.warnings.report({ kind: 'offlineMember', message, entity });
-      // A former leader's warning, too: whoever leads now knows no better than that it may be over.
+      // Also resolves the warning of a former leader, which this leader has not seen raised.
       else if (now !== 'Offline' && this.offline.get(node.id) !== false) this.warnings.resolve({ kind: 'offlineMember', entity });
       else continue;
       this.offline.set(node.id, now === 'Offline');
@@ -101,7 +101,7 @@ export class MembersService {
     const member = node.identity?.member ?? '';
     const [sinceHeartbeatMs, hasLeft] = [this.peers.sinceHeartbeatMs(member), this.peers.hasLeft(member)];
     const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, nowMs: Date.now() }, offlineMs);
-    // Another member may hear it: the leader's word is that of the cluster.
+    // Other members may still reach it: only the leader's view counts for the cluster.
     if (health.isReachable || status.leader === status.self) return health;
     return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };
   }
@@ -138,7 +138,7 @@ export class MembersService {
     });
   }
 
-  /** @param subject 6.0 has two wordings, each in places of its own. */
+  /** @param subject Incus 6.0 uses two wordings, depending on the route. */
   requireClustered(subject: 'Server' | 'This server' = 'Server'): void {
     if (!this.thisMember.isClustered) throw invalid(`${subject} is not clustered`);
   }
@@ -176,7 +176,7 @@ export class MembersService {
   }
 }
 
-/** Who votes follows from the log's membership. Its other roles come and go by themselves: as in Incus, they are not looked at. */
+/** The log's membership decides who votes. As in Incus, changes to the other database roles are ignored. */
 function checkDatabaseRole(wanted: readonly string[], current: readonly string[]): void {
   const [has, had] = [wanted.includes('database'), current.includes('database')];
   if (has !== had) throw invalid(`The "database" role cannot be ${had ? 'dropped' : 'added'} at this time`);

@@ -2,7 +2,7 @@ import { architectureId, architectureOfNode } from '@incus/api/values/architectu
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
 import { migrations } from '@incus/db/migrations/all.js';
 
-/** What members compare before they work together. */
+/** The versions that members compare at a join and an upgrade. */
 export const ownVersion = (): { readonly arch: number; readonly schema: number; readonly apiExtensions: number } => ({
   arch: architectureId(architectureOfNode(process.arch)),
   schema: migrations.at(-1)?.version ?? 0,

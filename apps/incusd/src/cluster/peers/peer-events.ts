@@ -9,13 +9,13 @@ import { PeerOperations } from './peer-operations.js';
 import type { Peers } from '../../member/peers.js';
 import { everyRound } from '../../member/rounds.js';
 
-/** Who joined, or is back, is listened to within this time. */
+/** A member that has joined or returned is subscribed to within this time. */
 const EVERY_MS = 500;
 
-/** What others tell. Of lifecycle events only those that are not in the database, which are everywhere by the log. */
+/** The event types taken from other members. Lifecycle events of transactions arrive by the log instead. */
 const PATH = '/1.0/events?type=operation,logging,lifecycle&all-projects=true&local=true';
 
-/** Listens to the other members, so that whoever listens here hears of what happens anywhere. */
+/** Subscribes to the events of the other members, so that clients of this member get the events of the whole cluster. */
 export class PeerEvents {
   private readonly sockets = new Map<number, WebSocket>();
   private readonly operations: PeerOperations;
@@ -52,7 +52,7 @@ export class PeerEvents {
     const nodes = this.hub.hearsOthers ? this.peers.reachable() : [];
     for (const [id, socket] of this.sockets) if (!nodes.some((node) => node.id === id)) socket.terminate();
     for (const node of nodes) if (!this.sockets.has(node.id)) this.listen(node);
-    // Where nobody is listened to on purpose, nobody is missed either.
+    // A member that is not subscribed to on purpose does not count as silent.
     if (!this.hub.hearsOthers) return;
     for (const node of this.peers.others())
       if (!this.peers.isReachable(node)) this.operations.missing(node, this.peers.silentMs(node.identity?.member ?? ''));

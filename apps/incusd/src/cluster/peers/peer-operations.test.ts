@@ -34,7 +34,7 @@ beforeEach(() => {
 
 const LOST = '400 Lost the connection to cluster member "m3": the operation may have succeeded';
 
-test('who waits for an operation of a member that is gone hears of its end, once', () => {
+test('a client that waits for an operation of a failed member gets one final event', () => {
   operations.missing(node, 4_000);
   expect(told).toEqual({});
   operations.missing(node, 5_000);
@@ -44,7 +44,7 @@ test('who waits for an operation of a member that is gone hears of its end, once
   expect(told).toEqual({});
 });
 
-test('what ended while the member was not heard is told when it is heard again', async () => {
+test('operations that ended while a member was silent are reported when it reconnects', async () => {
   operations.heard(node, event('going on', StatusCode.Running));
   operations.heard(node, event('forgotten', StatusCode.Running));
   there = new Map([operation('open', StatusCode.Success), operation('going on', StatusCode.Running)].map((one) => [one.id, one]));

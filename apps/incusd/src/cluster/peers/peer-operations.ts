@@ -4,17 +4,17 @@ import type { Operation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 
-/** Who is not heard for longer has lost its operations, as far as anybody here can tell. */
+/** The operations of a member that is silent for longer count as failed. */
 const PATIENCE_MS = 5_000;
 
 type OperationEvent = Event & { readonly metadata: Operation };
 
 /**
- * The operations that other members are at. Clients wait for the event of an operation's end, so that has to come, also when the
- * member that would have told it is gone, or told it while it was not heard.
+ * The running operations of other members. Clients wait for the event of an operation's end, so this member sends that event itself if the
+ * other member has failed, or if its event was lost.
  */
 export class PeerOperations {
-  /** By member and id, as last heard of. */
+  /** The last known state, by member and operation id. */
   private readonly running = new Map<number, Map<string, OperationEvent>>();
 
   constructor(
@@ -31,7 +31,7 @@ export class PeerOperations {
     else this.running.set(node.id, all.set(operation.id, event as OperationEvent));
   }
 
-  /** To be called when its events are heard again. */
+  /** Call when a member's event stream is connected again. */
   async catchUp(node: NodeRecord): Promise<void> {
     for (const [id, event] of this.running.get(node.id) ?? []) {
       const now = await this.ask(node, id).catch((error: unknown) => {
@@ -42,14 +42,14 @@ export class PeerOperations {
     }
   }
 
-  /** To be called now and then while a member's events are not heard. @param silentMs How long nothing was heard of it. */
+  /** Call regularly while a member's event stream is down. @param silentMs How long the member has been silent. */
   missing(node: NodeRecord, silentMs: number): void {
     if (silentMs < PATIENCE_MS) return;
     for (const event of this.running.get(node.id)?.values() ?? []) this.end(node, event, lost(event, node));
   }
 
   private end(node: NodeRecord, event: OperationEvent, metadata: Operation): void {
-    // It may have been told meanwhile.
+    // The end may have been reported since.
     if (this.running.get(node.id)?.delete(metadata.id) === true) this.tell({ ...event, timestamp: new Date().toISOString(), metadata });
   }
 }

@@ -16,8 +16,8 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 const MEMBERSHIP_MS = 30_000;
 
 /**
- * Gives a member another place in the log, from the side of the others: it lost what it had acknowledged there, its votes perhaps
- * included, so it may not count as who it was.
+ * Gives a new log id to a member that has lost its log. It has lost acknowledged entries and perhaps votes, so its old id must not count
+ * any more.
  */
 @Injectable()
 export class LogRenewal {
@@ -29,16 +29,16 @@ export class LogRenewal {
   ) {}
 
   /**
-   * Its former self leaves the log first: a majority of the others has to have everything for that. Then its row, with all that
-   * is its own, goes over to the new one. Whatever interrupts this, it is finished by asking again, with another id.
-   * @param member Its new id in the log, which nobody ever had.
+   * Removes the old id from the log first, which needs a quorum of the other members. Then assigns the member's row to the new id. After an
+   * interruption the member asks again with a different id.
+   * @param member The new, unused log id.
    * @param fingerprint Of the certificate that the member shows.
-   * @throws Fault `precondition`: it is no member any more; `unavailable`: there is no majority, or it runs already
+   * @throws Fault `precondition`: it is no longer a member; `unavailable`: there is no quorum, or the member is running
    */
   async run(member: string, fingerprint: string): Promise<RenewedPlace> {
     const node = await this.store.read((view) => memberWith(view, fingerprint));
     const { id, name, identity } = node;
-    // Two machines may have one certificate: the one that works is not given up for the other.
+    // Two servers may share a certificate: the one that works must not be replaced.
     if (this.peers.isReachable(node)) throw new Fault('unavailable', `Cluster member ${quote(name)} is still connected to the cluster log`);
     await this.removal.takeOutOfLog(identity.member);
     await this.store.transaction(async (tx) => {

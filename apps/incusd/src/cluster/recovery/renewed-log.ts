@@ -14,11 +14,11 @@ import type { RenewedPlace } from '../../member/joining-messages.js';
 import { Introducers } from '../join/introducers.js';
 import type { MemberLogs } from '../log/member-log.js';
 
-/** The log's membership is changed twice. */
+/** Allows for two changes of the log's membership. */
 const ANSWER_MS = 60_000;
 const ASK_AGAIN_MS = 1_000;
 
-/** What belongs to a member before it has a database. */
+/** The parts of a member that exist before its database is open. */
 export interface MemberAtStart {
   readonly local: LocalStore;
   readonly paths: Paths;
@@ -27,10 +27,10 @@ export interface MemberAtStart {
   readonly log: Log;
 }
 
-/** Names the log's folder while the others are asked: once they were, that log is nobody's any more, also if it can be read again. */
+/** Names the old log's directory while a new log is requested. After a request the old log is invalid, even if it is readable again. */
 const markOf = ({ databases }: Pick<Paths, 'databases'>): string => join(databases, 'log-renewal');
 
-/** @throws Fault `internal` when another log was asked for, and the daemon ended before it was there */
+/** @throws Fault `internal` if the daemon requested a new log and stopped before it arrived */
 export function refuseGivenUpLog(paths: Pick<Paths, 'databases'>, { folder }: LogPlace): void {
   const mark = markOf(paths);
   if (existsSync(mark) && readFileSync(mark, 'utf8') === folder)
@@ -38,11 +38,10 @@ export function refuseGivenUpLog(paths: Pick<Paths, 'databases'>, { folder }: Lo
 }
 
 /**
- * At a start that failed: where the log is lost or damaged and others vote, they have everything, and give this member another
- * place in the log. It begins there with an empty one; what the member owns stays its own. They are asked until they answer.
- * Interrupted anywhere, the next start fails as this one did, and asks again.
+ * After a failed start with a lost or damaged log, asks the other voters for a new log id until they answer. The member starts with an
+ * empty log and keeps its instances and volumes. After an interruption the next start fails the same way and asks again.
  * @param reason Why the start failed.
- * @throws `reason` where nobody else can help; Fault `precondition` when this server is no member any more
+ * @throws `reason` if there are no other voters; Fault `precondition` if this server is no longer a member
  */
 export async function renewLog(reason: unknown, { local, paths, identity, logs, log }: MemberAtStart): Promise<void> {
   const before = local.logPlace();
@@ -72,7 +71,7 @@ export async function renewLog(reason: unknown, { local, paths, identity, logs, 
 
 async function askForPlace(introducers: Introducers, log: Log): Promise<RenewedPlace & { readonly member: string }> {
   for (let told = ''; ; ) {
-    // Who answered late may have let in the one before: ids in the log are never used again.
+    // A member that answered late may have admitted the previous id, and log ids are never reused.
     let member = '';
     try {
       const request = () => ({ member: (member = freshId()) });
@@ -88,13 +87,13 @@ async function askForPlace(introducers: Introducers, log: Log): Promise<RenewedP
   }
 }
 
-/** One of them is kept, for whoever wants to know what happened to it. */
+/** Keeps the latest damaged log for diagnosis. */
 async function setAside(logs: MemberLogs, place: LogPlace): Promise<void> {
   const folder = logs.folderOf(place);
   const kept = logs.folderOf({ ...place, folder: 'raft.damaged' });
   await rm(kept, { recursive: true, force: true });
   await rename(folder, kept).catch((error: NodeJS.ErrnoException) => {
-    // It was lost as a whole.
+    // The whole directory is gone.
     if (error.code !== 'ENOENT') throw error;
   });
 }

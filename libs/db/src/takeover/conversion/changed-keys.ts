@@ -5,7 +5,7 @@ import type { Connection } from '../../sqlite/connection.js';
 import type { SourceDatabase } from '../source-database.js';
 import { change, type Finding, obstacle } from '../finding.js';
 
-/** Keys of LXD that are only called otherwise here; the last one until 4.0.8. */
+/** LXD's keys that have a different name in Incus. LXD had the last one until 4.0.8. */
 const RENAMED: Readonly<Record<string, string>> = {
   'security.devlxd': 'security.guestapi',
   'security.devlxd.images': 'security.guestapi.images',
@@ -28,7 +28,7 @@ const DEVICE_CONFIGS = [
   ['instances_snapshots', 'instance_snapshot'],
 ] as const;
 
-const WITHOUT_MAAS = 'Set "ipv4.address" and "ipv6.address" on interfaces, and publish their names with network zones';
+const WITHOUT_MAAS = 'Set "ipv4.address" and "ipv6.address" on NICs, and publish their names with network zones';
 
 interface OwnedKey {
   readonly id: number;
@@ -36,7 +36,7 @@ interface OwnedKey {
   readonly owner: string;
 }
 
-/** Gives keys their new names, and removes what nothing here knows. */
+/** Renames keys, and removes unknown ones. */
 export function adjustKeys(taken: Connection): Finding[] {
   // LXD 5.21 gives one to every volume. With it no change of the volume would be valid here.
   for (const table of ['storage_volumes_config', 'storage_volumes_snapshots_config'])
@@ -88,7 +88,7 @@ function instanceKeys(taken: Connection, [table, column, owners, noun]: (typeof 
       taken.run(`DELETE FROM ${table} WHERE id = ?`, id);
       if (PROTECTS.test(key) && noun !== 'snapshot')
         return [obstacle(`${noun} "${owner}"`, `has the key "${key}", which would not be enforced here`, 'Unset it on the source')];
-      // What the source remembered for itself says nothing to anybody.
+      // The source's own volatile keys are not worth a finding.
       return key.startsWith('volatile.') ? [] : [change(`${noun} "${owner}"`, `loses the key "${key}"${removalNote('instance', key)}`)];
     });
 }
@@ -104,7 +104,7 @@ function networkKeys(taken: Connection): Finding[] {
     });
 }
 
-/** MAAS gave addresses to interfaces; they keep those that are in their own keys. */
+/** MAAS assigned addresses to NICs. They keep only the addresses in their own keys. */
 function deviceKeys(taken: Connection): Finding[] {
   return DEVICE_CONFIGS.flatMap(([owners, column]) => {
     const keys = taken.all<OwnedKey>(

@@ -11,11 +11,11 @@ import { upgradeRows } from './older-versions.js';
 import type { SourceFacts } from '../source-facts.js';
 import { keepVmHardware } from './vm-hardware.js';
 
-/** Tables of a source that need no successor: work that was under way, how its cluster was put together, and what `access-rules.ts` reads. */
+/** Tables that need no successor: running operations, the Raft membership, and those that `access-rules.ts` reads. */
 const FORGOTTEN =
   /^(schema|operations|.*_ref|raft_.*|certificates.*|identities.*|auth_groups.*|identity_provider_groups.*|oidc_.*|secrets.*|replicators.*)$/;
 
-/** What the rows in them are, in the words of the contract. */
+/** User-facing names of the objects in these tables. */
 const FEATURES: Readonly<Record<string, string>> = {
   storage_buckets: 'storage buckets',
   placement_groups: 'placement groups',
@@ -60,7 +60,7 @@ export function convertDatabase(
 
 function withoutPlace(source: SourceDatabase): Finding[] {
   const tables = foreignTables(source).filter((table) => !FORGOTTEN.test(table) && table !== ROUND_TABLE);
-  // Of several tables about one thing the shortest name is that of the thing.
+  // The main table of an object has the shortest name.
   const things = tables.filter((table) => !tables.some((other) => other !== table && table.startsWith(`${other}_`)));
   return things.map((table) => obstacle(FEATURES[table] ?? `table ${table}`, 'are not available here', 'Delete them on the source'));
 }
@@ -90,7 +90,7 @@ export function adjustPaths(taken: Connection, from: string, to: string): void {
     );
 }
 
-/** What the source's version knew no name for is as it always was: on in the default project, off in others. */
+/** Features that the source's version lacked are on in the default project and off in others. */
 function adjustProjects(taken: Connection): void {
   for (const feature of ['images', 'networks', 'networks.zones', 'profiles', 'storage.buckets', 'storage.volumes'])
     taken.run("INSERT OR IGNORE INTO projects_config (project_id, key, value) VALUES (1, ?, 'true')", `features.${feature}`);
@@ -98,7 +98,7 @@ function adjustProjects(taken: Connection): void {
   taken.run("UPDATE profiles SET description = 'Default Incus profile' WHERE description = 'Default LXD profile'");
 }
 
-/** Files belong to whom they say from now on: mounts map ids here. */
+/** Files are unshifted from now on: our daemon uses idmapped mounts. */
 function forgetShifts(taken: Connection): void {
   for (const table of ['instances_config', 'instances_snapshots_config'])
     taken.run(`UPDATE ${table} SET value = '[]' WHERE key = 'volatile.last_state.idmap'`);
@@ -118,7 +118,7 @@ function fillLists(taken: Connection): void {
   for (const [table, column] of LISTS) taken.run(`UPDATE ${table} SET ${column} = '[]' WHERE ${column} IN ('', 'null')`);
 }
 
-/** The source names the other network by its key once both sides have agreed, and by project and name before. Here it has its name. */
+/** The source stores a peer's network by id once both sides have agreed, and by name before. We always store the name. */
 function adjustPeers(taken: Connection, source: SourceDatabase): void {
   if (!source.has('networks_peers')) return;
   const peers = source.all<{ id: number; project: string | null; network: string | null }>(
@@ -134,16 +134,16 @@ function adjustPeers(taken: Connection, source: SourceDatabase): void {
   for (const { id, name } of remote) taken.run('UPDATE networks_peers SET target_integration = ? WHERE id = ?', name, id);
 }
 
-/** Kinds of warnings that LXD alone has. The number of the second was given away again: later ones are one less here. */
+/** Warning types that only LXD has. Incus reused the second number, so later types are one lower here. */
 const LXD_ONLY = { networkPriority: 10, maas: 16 };
 
-/** What the daemon finds out at its start it says itself. */
+/** Our daemon raises these again at its start if they still apply. */
 const FOUND_AT_START = ['networkUnavailable', 'autostartFailure', 'instanceTypeNotOperational', 'storagePoolUnavailable'] as const;
 
 function adjustWarnings(taken: Connection, kind: SourceFacts['kind']): void {
   if (kind === 'lxd') {
     taken.run('DELETE FROM warnings WHERE type_code IN (?, ?)', LXD_ONLY.networkPriority, LXD_ONLY.maas);
-    // In two steps: no two warnings may be alike in between.
+    // Two steps keep the unique index valid in between.
     taken.run('UPDATE warnings SET type_code = 1 - type_code WHERE type_code > ?', LXD_ONLY.maas);
     taken.run('UPDATE warnings SET type_code = -type_code WHERE type_code < 0');
   }
