@@ -8,7 +8,7 @@ import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { InstanceMover } from '../instances/core/instance-move.port.js';
-import { InstancePowerService } from '../instances/lifecycle/instance-power.service.js';
+import { MaintenancePower } from '../instances/lifecycle/maintenance-power.service.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { StoreOf } from '../store.port.js';
 
@@ -18,7 +18,7 @@ export class InstanceSteps {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(MaintenancePower) private readonly power: MaintenancePower,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @InstanceMover private readonly mover: InstanceMover,
   ) {}

@@ -16,7 +16,7 @@ import {
 } from '@incus/scheduler/evacuation.js';
 import { type Candidate, suitable } from '@incus/scheduler/placement.js';
 import { ClusterCpus } from '../instances/placement/cluster-cpus.service.js';
-import { hostShutdownMs } from '../instances/lifecycle/instance-power.service.js';
+import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { wantsAutostart } from '../instances/startup/instance-recovery.js';
 import { GROUP_KEY, PlacementFacts } from '../instances/core/placement-facts.js';

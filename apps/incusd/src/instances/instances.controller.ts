@@ -33,7 +33,7 @@ import { InstanceChangeService, putOf } from './update/instance-change.service.j
 import { InstanceCopyService } from './migration/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
-import { InstancePowerService } from './lifecycle/instance-power.service.js';
+import { PowerOperations } from './lifecycle/power-operations.service.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { MemberCopies } from './migration/member-copies.service.js';
 import { MigrationSinkService } from './migration/migration-sink.service.js';
@@ -49,7 +49,7 @@ export class InstancesController {
     @Inject(InstancePlacement) private readonly placement: InstancePlacement,
     @Inject(InstanceCopyService) private readonly copying: InstanceCopyService,
     @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(PowerOperations) private readonly power: PowerOperations,
     @Inject(SnapshotRestoreService) private readonly restoring: SnapshotRestoreService,
     @Inject(MemberCopies) private readonly memberCopies: MemberCopies,
     @Inject(InstanceRebuildService) private readonly rebuilds: InstanceRebuildService,
@@ -93,21 +93,7 @@ export class InstancesController {
   @Put()
   async changeAll(@CallerOf caller: Caller, @Json(InstancesPutSchema) put: InstancesPut): Promise<Reply> {
     if (put.state === null) throw invalid("Unknown action: ''");
-    const { state } = put;
-    const all = await this.instances.recordsToChange(caller);
-    const wanted = all.filter((record) => this.power.concerns(record, state));
-    this.power.check(state, wanted);
-    const operation = this.operations.begin(caller, {
-      description: this.power.describe(state),
-      project: caller.project,
-      resources: wanted.length === 0 ? {} : { instances: wanted.map((record) => link(record.project, 'instances', record.name)) },
-      outlastsDrain: true,
-      run: async (running, signal) => {
-        running.allowCancel(this.power.isCancellable(state, wanted));
-        await this.power.applyAll(caller, wanted, state, signal);
-      },
-    });
-    return accepted(operation);
+    return accepted(this.power.changeAll(caller, await this.instances.recordsToChange(caller), put.state));
   }
 
   @Get(':name')

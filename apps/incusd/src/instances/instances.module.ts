@@ -44,6 +44,20 @@ import { StartScriptlet } from './lifecycle/start-scriptlet.js';
 import { InstancePlaces } from './intents/instance-places.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
 import { InstancePowerService } from './lifecycle/instance-power.service.js';
+import { GuestEndService } from './lifecycle/guest-end.service.js';
+import { InstanceFreezeService } from './lifecycle/instance-freeze.service.js';
+import { InstanceRestartService } from './lifecycle/instance-restart.service.js';
+import { InstanceStartService } from './lifecycle/instance-start.service.js';
+import { InstanceStopService } from './lifecycle/instance-stop.service.js';
+import { MaintenancePower } from './lifecycle/maintenance-power.service.js';
+import { PowerMachine } from './lifecycle/power-machine.js';
+import { PowerOperations } from './lifecycle/power-operations.service.js';
+import { PowerTurns } from './lifecycle/power-turns.js';
+import { StopRecords } from './lifecycle/stop-records.js';
+import { GuestBoot } from './lifecycle/start/guest-boot.js';
+import { HostPreparation } from './lifecycle/start/host-preparation.js';
+import { StartChecks } from './lifecycle/start/start-checks.js';
+import { StartRecords } from './lifecycle/start/start-records.js';
 import { InstanceRecovery } from './startup/instance-recovery.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
 import { InstanceStateController } from './instance-state.controller.js';
@@ -154,6 +168,20 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     InstancePlacement,
     RemoteInstances,
     InstancePowerService,
+    GuestEndService,
+    InstanceFreezeService,
+    InstanceRestartService,
+    InstanceStartService,
+    InstanceStopService,
+    MaintenancePower,
+    PowerMachine,
+    PowerOperations,
+    PowerTurns,
+    StopRecords,
+    GuestBoot,
+    HostPreparation,
+    StartChecks,
+    StartRecords,
     DiskSpecs,
     DiskSizes,
     Balloons,
@@ -197,6 +225,7 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     InstanceMover.token,
     InstancePlacement,
     InstancePowerService,
+    MaintenancePower,
     InstanceRecovery,
     InstanceRuntime,
     InstancesService,

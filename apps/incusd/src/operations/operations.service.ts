@@ -18,6 +18,7 @@ const KEPT_AFTER_END_MS = 5_000;
 /** The operations of this member: creates, finds, lists and forgets them. */
 @Injectable()
 export class OperationsService {
+  private readonly drained = new AbortController();
   private readonly operations = new Map<string, Operation>();
   private lone: Operation | undefined;
 
@@ -120,6 +121,12 @@ export class OperationsService {
     });
     await Promise.race([Promise.all(running.map((operation) => operation.done)), late]);
     clearTimeout(timer);
+    this.drained.abort(new Fault('unavailable', 'Shutting down'));
+  }
+
+  /** For work that ignores a cancel: a new signal that aborts when {@link drain} has stopped waiting. */
+  untilDrained(): AbortSignal {
+    return AbortSignal.any([this.drained.signal]);
   }
 
   /** Clients are not told everything about what nobody expected; somebody has to be. */

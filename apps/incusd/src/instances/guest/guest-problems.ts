@@ -4,6 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
@@ -17,6 +18,20 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Between two attempts to resume a VM whose storage failed, in milliseconds. */
 const RESUME_MS = 5_000;
+
+/** A driver leaves a flag undefined if it cannot tell; then the warning stays as it is. */
+const START_WARNINGS = [
+  {
+    kind: 'softwareEmulation',
+    flag: 'isEmulated',
+    message: 'QEMU emulates the CPU, which is many times slower. Enable VT-x or AMD-V in the firmware, or nested virtualization',
+  },
+  {
+    kind: 'secureBootWithoutKeys',
+    flag: 'lacksSecureBootKeys',
+    message: 'The variable store of the VM has no keys, so its firmware boots unsigned code. Enroll keys, or set security.secureboot=false',
+  },
+] as const;
 
 interface Known {
   readonly problem: GuestProblem;
@@ -60,23 +75,55 @@ export class GuestProblems {
     return this.known.get(id)?.problem.isHalted === true;
   }
 
-  /** Whether the VM has recovered from a halt since the last call. */
-  takeRecovered(id: number): boolean {
-    return this.recovered.delete(id);
+  /** @param verb What the request needs the guest to do. @throws Fault `invalid` if the VM is halted */
+  refuseIfHalted(instance: InstanceRecord, verb: string): void {
+    if (this.isHalted(instance.id)) throw this.refusal(instance, verb);
   }
 
-  /** The error for a request that needs the guest to run. */
-  refusal({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, verb: string): Fault {
-    return new Fault('invalid', `Instance ${quote(name)} cannot ${verb}: ${this.textOf(id) ?? 'it has ended'}`);
+  /** Calls `listener` with a refusal when the VM is halted. Must be called inside the instance's turn. @returns How to stop listening. */
+  onHalt(instance: InstanceRecord, verb: string, listener: (refusal: Fault) => void): () => void {
+    this.waiting.set(instance.id, () => listener(this.refusal(instance, verb)));
+    return () => void this.waiting.delete(instance.id);
   }
 
-  /** Calls `listener` when the VM is halted. Call it inside the instance's turn. @returns How to stop listening. */
-  onHalt(id: number, listener: () => void): () => void {
-    this.waiting.set(id, listener);
-    return () => void this.waiting.delete(id);
+  /** Whether a known problem keeps the guest from a clean shutdown. */
+  blocksShutdown(id: number): boolean {
+    return this.runtime.isFailing(id) && this.known.has(id);
   }
 
-  /** Takes the news of a driver. @param problem Undefined: it is over. */
+  /** Tries to resume the VM, because the user may just have freed space. @throws Fault `invalid` if it still cannot shut down */
+  async resumeForShutdown(instance: InstanceRecord): Promise<void> {
+    const { id } = instance;
+    const mayResume = this.isHalted(id) && !this.runtime.isBusy(id);
+    if (!mayResume || !(await this.runtime.exclusive(id, 'freeze', () => this.resume(instance)))) throw this.refusal(instance, 'shut down');
+  }
+
+  /**
+   * For an unfreeze request: resumes the VM if it is halted. Must be called inside the instance's turn.
+   * @returns True if the VM has recovered from a halt and runs. That recovery has its own event.
+   * @throws Fault `invalid` if the VM is halted again
+   */
+  async resumeOnRequest(instance: InstanceRecord): Promise<boolean> {
+    const { id } = instance;
+    if (this.isHalted(id)) {
+      this.runtime.setFrozen(id, false);
+      if (!(await this.resume(instance))) throw this.refusal(instance, 'resume');
+    }
+    return this.recovered.delete(id) && !this.runtime.isFrozen(id);
+  }
+
+  /** Reports or resolves the warnings about how a guest was started. */
+  reportStart({ id, type }: InstanceRecord, handle: InstanceHandle): void {
+    const entity = { type: 'instance', id } as const;
+    // A new QEMU has all disks.
+    if (type === 'virtual-machine') this.warnings.resolve({ kind: 'diskReleased', entity });
+    for (const { kind, flag, message } of START_WARNINGS) {
+      if (handle[flag] === true) this.warnings.report({ kind, entity, message });
+      else if (handle[flag] === false) this.warnings.resolve({ kind, entity });
+    }
+  }
+
+  /** Handles a driver's report. @param problem Undefined: the problem has ended. */
   follow(id: number, problem: GuestProblem | undefined): void {
     const instance = this.store.readNow((view) => findInstanceById(view, id));
     const wasHalted = this.isHalted(id);
@@ -91,9 +138,14 @@ export class GuestProblems {
   }
 
   /** Must be called inside the instance's turn. @returns Whether the VM keeps running. */
-  async resume(instance: InstanceRecord): Promise<boolean> {
+  private async resume(instance: InstanceRecord): Promise<boolean> {
     const driver = this.runtime.driver(instance.type);
     return watchesGuests(driver) && (await driver.resumeHalted(this.specs.known(instance))) === undefined;
+  }
+
+  /** The error for a request that needs the guest to run. */
+  private refusal({ id, name }: InstanceRecord, verb: string): Fault {
+    return new Fault('invalid', `Instance ${quote(name)} cannot ${verb}: ${this.textOf(id) ?? 'it has ended'}`);
   }
 
   private report(instance: InstanceRecord, problem: GuestProblem): void {

@@ -7,6 +7,7 @@ import { findInstance, type InstanceRecord } from '@incus/db/repositories/instan
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { OperationsService } from '../../operations/operations.service.js';
 import { InstanceRecovery } from '../startup/instance-recovery.js';
 
 /** Instances that do not end when they are asked to, or do not answer at all. */
@@ -122,4 +123,61 @@ test('an instance that is ended while it is asked whether it responds again stay
   answer(silent);
   await new Promise((resolve) => setImmediate(resolve));
   expect((await shown()).status).toBe('Stopped');
+});
+
+test('a guest that reboots during a clean stop stays stopped', async () => {
+  jest.spyOn(driver, 'requestShutdown').mockImplementation(async ({ key }) => driver.end(key, 'reboot'));
+  const started = jest.spyOn(driver, 'start');
+  await done(setState('stop'));
+  // This request would queue behind an automatic restart.
+  expect(await slice.outcome(await setState('stop'))).toBe('The instance is already stopped');
+  expect(started).not.toHaveBeenCalled();
+});
+
+test('after a stop whose cleanup failed, the next power-off of the guest is still recorded', async () => {
+  jest.spyOn(driver, 'release').mockRejectedValueOnce(new Fault('internal', 'no release'));
+  expect(await slice.outcome(await setState('stop', true))).toBe('no release');
+  await done(setState('start'));
+  driver.end('c1');
+  await until(async () => (await shown()).config['volatile.last_state.power'] === 'STOPPED', 5_000, 'the stop to be recorded');
+  expect((await shown()).status).toBe('Stopped');
+});
+
+/** Holds the driver's next start until it is released or its signal aborts. */
+function holdNextStart(): Promise<{ readonly signal: AbortSignal; readonly release: () => void }> {
+  const start = driver.start.bind(driver);
+  return new Promise((begun) => {
+    jest.spyOn(driver, 'start').mockImplementationOnce(async (spec, signal) => {
+      await new Promise<void>((release, fail) => {
+        signal.addEventListener('abort', () => fail(signal.reason));
+        begun({ signal, release });
+      });
+      return start(spec, signal);
+    });
+  });
+}
+
+test('a restart that is cancelled after its stop still starts the instance', async () => {
+  const held = holdNextStart();
+  const restart = await setState('restart');
+  const { signal, release } = await held;
+  await slice.ok('DELETE', restart.operation);
+  expect(signal.aborted).toBe(false);
+  release();
+  await slice.outcome(restart);
+  expect((await shown()).status).toBe('Running');
+  await done(setState('stop', true));
+});
+
+// The last test of this file: the daemon restarts nothing after a drain.
+test('a shutdown of the daemon aborts the start of a restart, but only after it has waited for it', async () => {
+  const held = holdNextStart();
+  const restart = await setState('restart', true);
+  const { signal } = await held;
+  const drained = slice.get(OperationsService).drain(1);
+  expect(signal.aborted).toBe(false);
+  await drained;
+  expect(await slice.outcome(restart)).toBe('Shutting down');
+  // The next daemon starts it.
+  expect(await shown()).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'RUNNING' } });
 });

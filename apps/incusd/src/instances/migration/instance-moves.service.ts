@@ -28,7 +28,9 @@ import { ConfigChecks } from '../admission/config-checks.js';
 import { IdMaps } from '../id-maps/id-maps.js';
 import { eventOf } from '../core/instance-events.js';
 import type { InstanceMover } from '../core/instance-move.port.js';
-import { hostShutdownMs, InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceRestartService } from '../lifecycle/instance-restart.service.js';
+import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
+import { hostShutdownMs } from '../lifecycle/power-actions.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { followPorts, releaseAll, reservationsOf, reserveAll } from '../devices/nic/nic-reservations.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
@@ -76,7 +78,8 @@ export class InstanceMoves implements InstanceMover {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(InstanceStopService) private readonly stops: InstanceStopService,
+    @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
@@ -332,15 +335,15 @@ export class InstanceMoves implements InstanceMover {
   private async end(instance: InstanceRecord): Promise<void> {
     const timeoutMs = hostShutdownMs(instance);
     if (timeoutMs > 0) {
-      await this.power
+      await this.stops
         .interrupt(instance, { force: false, timeoutMs })
         .catch((error: unknown) => this.log.warn({ reason: messageOf(error), instance: instance.name }, 'clean shutdown failed'));
     }
-    if (this.runtime.isRunning(instance.id)) await this.power.interrupt(instance, { force: true, timeoutMs: 0 });
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
   }
 
   private async startAgain(caller: Caller | undefined, id: number, signal: AbortSignal): Promise<void> {
-    await this.power.start(caller, await this.current(id), signal.aborted ? new AbortController().signal : signal);
+    await this.restarts.startAfterFailure(caller, await this.current(id), signal);
   }
 
   /** @throws Fault when it moved but does not start there. */

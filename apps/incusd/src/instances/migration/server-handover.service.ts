@@ -14,7 +14,8 @@ import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import type { MigrationLink } from '../../volumes/migration/migration-link.js';
 import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
-import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceStartService } from '../lifecycle/instance-start.service.js';
+import { StopRecords } from '../lifecycle/stop-records.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { liveStream } from './live-connections.js';
@@ -36,7 +37,8 @@ export class ServerHandover {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(InstanceStartService) private readonly starts: InstanceStartService,
+    @Inject(StopRecords) private readonly stopRecords: StopRecords,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
@@ -104,7 +106,7 @@ export class ServerHandover {
     };
     await this.runtime.exclusive(record.id, 'start', async () => {
       try {
-        await this.power.start(caller, record, signal, { arrive }).catch((error: unknown) => {
+        await this.starts.start(caller, record, signal, { arrive }).catch((error: unknown) => {
           if (this.runtime.isRunning(record.id)) peer.hangUp(new Fault('internal', 'The VM runs, but its start was not recorded'));
           else end = this.settlement.replace(end, notOurs(instance));
           throw signal.reason instanceof Fault ? signal.reason : error;
@@ -128,7 +130,7 @@ export class ServerHandover {
     // The client deletes the source of a move, and keeps that of a copy. That one must not boot beside the VM that has left.
     if (isTrue(instance.expandedConfig['boot.autostart']))
       await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { 'boot.autostart': 'false' }));
-    await this.power.recordStop(undefined, { ...instance, ephemeral: false }, 'stop');
+    await this.stopRecords.record(instance, { caller: undefined, event: 'instance-stopped', keepsEphemeral: true });
   }
 
   private instanceAt({ project, name }: InstanceVolume): InstanceRecord | undefined {

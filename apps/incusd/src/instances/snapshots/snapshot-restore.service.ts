@@ -23,7 +23,8 @@ import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
 import { InstanceChangeService } from '../update/instance-change.service.js';
 import { eventOf } from '../core/instance-events.js';
-import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { InstanceStartService } from '../lifecycle/instance-start.service.js';
+import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootDisk, rootPool } from '../core/instance-spec.js';
 import { withRootDisk } from '../placement/relocation-plan.js';
@@ -51,7 +52,8 @@ export class SnapshotRestoreService {
     @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(InstanceStartService) private readonly starts: InstanceStartService,
+    @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
@@ -96,7 +98,7 @@ export class SnapshotRestoreService {
       await this.checks.knownToMembers(restored, instance);
       await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
       const wasRunning = this.runtime.isRunning(instanceId);
-      if (wasRunning) await this.power.interrupt(instance, { force: true, timeoutMs: 0 });
+      if (wasRunning) await this.stops.interrupt(instance, KILL);
       await this.whileStopped(caller, { wasRunning, stateful }, instanceId, signal, () =>
         this.replace(caller, instance, restored, { ...snapshot, stateful }, signal),
       );
@@ -114,9 +116,9 @@ export class SnapshotRestoreService {
     try {
       await work();
     } catch (error) {
-      throw wasRunning ? await afterRestart(error, this.power.start(caller, this.current(instanceId), signal)) : error;
+      throw wasRunning ? await afterRestart(error, this.starts.start(caller, this.current(instanceId), signal)) : error;
     }
-    if (wasRunning || stateful) await this.power.start(caller, this.current(instanceId), signal, { isStateful: stateful });
+    if (wasRunning || stateful) await this.starts.start(caller, this.current(instanceId), signal, { isStateful: stateful });
   }
 
   private async replace(

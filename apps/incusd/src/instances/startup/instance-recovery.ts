@@ -17,7 +17,9 @@ import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { DeviceMonitor } from '../update/device-monitor.js';
-import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { GuestEndService } from '../lifecycle/guest-end.service.js';
+import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
+import { PowerTurns } from '../lifecycle/power-turns.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { MoveSettlement } from '../intents/move-settlement.js';
 import { SavedMemory } from '../guest/saved-state.js';
@@ -46,7 +48,9 @@ export class InstanceRecovery {
     @StoreOf private readonly store: Store,
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(MaintenancePower) private readonly power: MaintenancePower,
+    @Inject(GuestEndService) private readonly ends: GuestEndService,
+    @Inject(PowerTurns) private readonly turns: PowerTurns,
     @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
     @Inject(MoveSettlement) private readonly moves: MoveSettlement,
@@ -67,8 +71,8 @@ export class InstanceRecovery {
 
   async start(): Promise<void> {
     const events: DriverEvents = {
-      stopped: (instance, target) => this.power.onStopped(instance.id, target),
-      failing: (instance, isFailing) => this.power.onFailing(instance.id, isFailing),
+      stopped: (instance, target) => this.ends.onStopped(instance.id, target),
+      failing: (instance, isFailing) => this.turns.onFailing(instance.id, isFailing),
       problem: (instance, problem) => this.problems.follow(instance.id, problem),
       diskLost: (instance, loss, concerns) => this.lostDisks.follow(instance.id, loss, concerns),
       atStage: this.scriptlet.atStage,
@@ -195,7 +199,7 @@ export class InstanceRecovery {
     const handle = await driver.recover(driverRef(instance));
     // It was stopped in the meantime, and that request cleans up.
     if (!isAwaited()) return;
-    if (handle === undefined) return this.power.onStopped(instance.id, 'stop');
+    if (handle === undefined) return this.ends.onStopped(instance.id, 'stop');
     if (handle.isUnresponsive === true) return this.askLater(instance);
     const isFrozen = await driver.isFrozen(driverRef(instance));
     if (!isAwaited()) return;

@@ -1,0 +1,39 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Caller } from '../../access/caller.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstanceStartService } from './instance-start.service.js';
+import { InstanceStopService, type StopOptions } from './instance-stop.service.js';
+
+/**
+ * Starts instances again whose stop was not recorded. A cancel cannot abort such a start, because it would leave the instance stopped.
+ * A shutdown of the daemon aborts it once the wait for running operations is over.
+ *
+ * Every method must be called inside the instance's turn.
+ */
+@Injectable()
+export class InstanceRestartService {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceStartService) private readonly starts: InstanceStartService,
+    @Inject(InstanceStopService) private readonly stops: InstanceStopService,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+  ) {}
+
+  /** Ends the guest, if it runs, and starts it. `how.signal` applies only to the stop. */
+  async restart(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions): Promise<void> {
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, how);
+    await this.finishRestart(caller, instance);
+  }
+
+  /** The start phase of a restart. */
+  finishRestart(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
+    return this.starts.start(caller, instance, this.operations.untilDrained(), { event: 'instance-restarted' });
+  }
+
+  /** Starts an instance that was stopped for work that has failed. @param signal That of the work; ignored if it has aborted. */
+  startAfterFailure(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    return this.starts.start(caller, instance, signal.aborted ? this.operations.untilDrained() : signal);
+  }
+}

@@ -1,0 +1,41 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Caller } from '../../access/caller.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { GuestProblems } from '../guest/guest-problems.js';
+import { InstanceFreezeService } from './instance-freeze.service.js';
+import { type BootOptions, GuestBoot } from './start/guest-boot.js';
+import { HostPreparation } from './start/host-preparation.js';
+import { StartChecks } from './start/start-checks.js';
+import { type StartEvent, StartRecords } from './start/start-records.js';
+
+export interface StartOptions extends BootOptions {
+  readonly event?: StartEvent;
+}
+
+/** Runs the steps of a start in order. */
+@Injectable()
+export class InstanceStartService {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(StartChecks) private readonly checks: StartChecks,
+    @Inject(StartRecords) private readonly records: StartRecords,
+    @Inject(HostPreparation) private readonly host: HostPreparation,
+    @Inject(GuestBoot) private readonly guest: GuestBoot,
+    @Inject(InstanceFreezeService) private readonly freezer: InstanceFreezeService,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
+  ) {}
+
+  /** Must be called inside the instance's turn. A frozen instance is resumed. */
+  async start(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal, options: StartOptions = {}): Promise<void> {
+    const leaseEpoch = await this.checks.untilOwned(given, signal);
+    if (this.runtime.isFrozen(given.id)) return this.freezer.unfreeze(caller, given);
+    this.checks.requireStartable(given);
+    const instance = await this.records.completeConfig(given.id);
+    this.checks.refuseConflicts(instance);
+    const spec = await this.host.prepare(instance, leaseEpoch);
+    const handle = await this.guest.boot(caller, instance, spec, signal, options);
+    await this.records.recordStart(caller, instance, options.event ?? 'instance-started');
+    this.problems.reportStart(instance, handle);
+  }
+}

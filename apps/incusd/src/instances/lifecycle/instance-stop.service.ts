@@ -1,0 +1,136 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Caller } from '../../access/caller.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { GuestProblems } from '../guest/guest-problems.js';
+import { SavedMemory } from '../guest/saved-state.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { STOP_TIMEOUT_MS } from './power-actions.js';
+import { PowerTurns } from './power-turns.js';
+import { StopRecords } from './stop-records.js';
+
+/** A shutdown request fails if the guest has just ended. The driver gets this long to report that end. */
+const END_REPORT_MS = 1_000;
+
+export interface StopOptions {
+  readonly force: boolean;
+  /** For a clean shutdown; 0: the default. */
+  readonly timeoutMs: number;
+  /** Ends the wait for a clean shutdown. The guest may still shut down. */
+  readonly signal?: AbortSignal;
+}
+
+export const KILL: StopOptions = { force: true, timeoutMs: 0 };
+
+/** Ends running guests. Every method must be called inside the instance's turn. */
+@Injectable()
+export class InstanceStopService {
+  constructor(
+    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
+    @Inject(SavedMemory) private readonly memory: SavedMemory,
+    @Inject(StopRecords) private readonly records: StopRecords,
+  ) {}
+
+  /** Ends the guest and records the stop. */
+  stop(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions): Promise<void> {
+    return this.whileStopping(instance, async () => {
+      await this.endGuest(instance, how);
+      await this.records.record(instance, { caller, event: how.force ? 'instance-stopped' : 'instance-shutdown' });
+    });
+  }
+
+  /** Saves the guest's state, ends it and records the stop. On failure the guest keeps running. */
+  async stopStateful(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    await this.save(instance, signal);
+    await this.records.record(instance, { caller, event: 'instance-stopped' });
+  }
+
+  /** Ends a guest that is about to be started again. The stop is not recorded, so after a crash the next daemon starts it. */
+  async interrupt(instance: InstanceRecord, how: StopOptions): Promise<void> {
+    await this.end(instance, how);
+    await this.records.release(instance);
+  }
+
+  /** Ends the guest. The caller records the stop. */
+  end(instance: InstanceRecord, how: StopOptions): Promise<void> {
+    return this.whileStopping(instance, () => this.endGuest(instance, how));
+  }
+
+  /** As {@link end}, and saves the guest's state. On failure the guest keeps running. */
+  async save(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+    this.problems.refuseIfHalted(instance, 'save its state');
+    await this.whileStopping(instance, async () => {
+      const ended = this.runtime.untilStopped(instance.id, undefined);
+      await this.memory.stop(instance, signal);
+      await ended;
+    });
+  }
+
+  /** While `work` runs, the end of the guest triggers neither a background cleanup nor a restart. */
+  private async whileStopping({ id }: InstanceRecord, work: () => Promise<void>): Promise<void> {
+    this.turns.send(id, { kind: 'stop-began' });
+    try {
+      await work();
+    } finally {
+      this.turns.send(id, { kind: 'stop-finished' });
+    }
+  }
+
+  private async endGuest(instance: InstanceRecord, how: StopOptions): Promise<void> {
+    how.signal?.throwIfAborted();
+    if (!how.force) return this.shutDown(instance, how);
+    const ended = this.runtime.untilStopped(instance.id, STOP_TIMEOUT_MS);
+    await this.runtime.driver(instance.type).kill(this.specs.known(instance));
+    await ended;
+  }
+
+  private async shutDown(instance: InstanceRecord, { timeoutMs, signal }: StopOptions): Promise<void> {
+    const { id } = instance;
+    this.problems.refuseIfHalted(instance, 'shut down');
+    const ended = this.runtime.untilStopped(id, timeoutMs === 0 ? STOP_TIMEOUT_MS : timeoutMs);
+    const requested = this.requestShutdown(instance).catch(async (error: unknown) => {
+      if (!(await this.runtime.untilStopped(id, END_REPORT_MS))) throw error;
+    });
+    this.turns.send(id, { kind: 'shutdown-requested' });
+    try {
+      // With a hung guest, the request itself may never return.
+      if (await this.unlessInterrupted(instance, Promise.race([ended, requested.then(() => ended)]), signal)) return;
+    } finally {
+      this.turns.send(id, { kind: 'shutdown-wait-ended' });
+    }
+    const { status } = this.runtime.status(instance);
+    throw new Fault('internal', `Failed shutting down instance, status is "${status}": context deadline exceeded`);
+  }
+
+  private async requestShutdown(instance: InstanceRecord): Promise<void> {
+    const driver = this.runtime.driver(instance.type);
+    const spec = this.specs.known(instance);
+    if (this.runtime.isFrozen(instance.id)) {
+      await driver.unfreeze(spec);
+      this.runtime.setFrozen(instance.id, false);
+    }
+    await driver.requestShutdown(spec);
+  }
+
+  /** @throws Fault when the caller cancels, or the VM is halted, before the guest has ended */
+  private async unlessInterrupted(instance: InstanceRecord, ended: Promise<boolean>, signal: AbortSignal | undefined): Promise<boolean> {
+    let interrupt = (_fault: Fault): void => undefined;
+    const interrupted = new Promise<Fault>((resolve) => (interrupt = resolve));
+    const cancel = (): void => interrupt(new Fault('invalid', 'The wait for the shutdown was cancelled. The instance may still shut down'));
+    signal?.addEventListener('abort', cancel);
+    const stopListening = this.problems.onHalt(instance, 'shut down', interrupt);
+    try {
+      const outcome = await Promise.race([ended, interrupted]);
+      if (typeof outcome === 'boolean') return outcome;
+      if (this.runtime.isRunning(instance.id)) throw outcome;
+      return true;
+    } finally {
+      stopListening();
+      signal?.removeEventListener('abort', cancel);
+    }
+  }
+}

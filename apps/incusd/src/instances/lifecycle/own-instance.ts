@@ -1,0 +1,15 @@
+import { conflict, notFound } from '@incus/base/fault.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { ThisMember } from '../../member/this-member.js';
+
+/**
+ * Reads an instance again by its ID: it may have been renamed, changed or moved while a request waited for its turn.
+ * @throws Fault `not-found`; `conflict` if it is on another member
+ */
+export async function ownInstance(store: Store, thisMember: ThisMember, id: number): Promise<InstanceRecord> {
+  const instance = await store.read((view) => findInstanceById(view, id));
+  if (instance === undefined) throw notFound('Instance not found');
+  if (instance.nodeId !== thisMember.id) throw conflict('The instance has moved to another member');
+  return instance;
+}

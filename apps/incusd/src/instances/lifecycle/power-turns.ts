@@ -1,0 +1,87 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { Log } from '../../log.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { ownInstance } from './own-instance.js';
+import { PowerMachine, type WaitingRequest } from './power-machine.js';
+import type { RequestEvent } from './power-state.js';
+import type { StopRecord } from './stop-records.js';
+
+export interface TurnOptions {
+  readonly activity: Activity;
+  /** How long the request waits behind a clean shutdown or a hung guest before it kills the guest. Undefined: it never kills. */
+  readonly graceMs: number | undefined;
+  readonly record: StopRecord;
+}
+
+/** Queues power requests for an instance's turn, and kills the guest for those that are overdue. */
+@Injectable()
+export class PowerTurns {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PowerMachine) private readonly machine: PowerMachine,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** @param work Runs inside the instance's turn. It gets the activity that this request cut short, if any. */
+  async run(
+    instance: InstanceRecord,
+    { activity, graceMs, record }: TurnOptions,
+    work: (interrupted: Activity | undefined) => Promise<void>,
+  ): Promise<void> {
+    const { id } = instance;
+    const request: WaitingRequest = { instance, record };
+    const timer = graceMs === undefined ? undefined : setTimeout(() => this.send(id, { kind: 'grace-expired', request }), graceMs);
+    const endWait = (): void => {
+      clearTimeout(timer);
+      this.send(id, { kind: 'wait-ended', request });
+    };
+    try {
+      await this.runtime.exclusive(id, activity, async () => {
+        endWait();
+        await request.kill?.done;
+        await this.machine.untilCleanedUp(id);
+        return work(request.kill?.interrupted);
+      });
+    } finally {
+      // The turn may have been refused.
+      endWait();
+    }
+  }
+
+  /** The instance as it is now. @throws Fault if it was deleted or moved during the wait */
+  current({ id }: Pick<InstanceRecord, 'id'>): Promise<InstanceRecord> {
+    return ownInstance(this.store, this.thisMember, id);
+  }
+
+  /** A driver reports that a running instance hangs, or responds again. */
+  onFailing(id: number, isFailing: boolean): void {
+    this.runtime.setFailing(id, isFailing);
+    if (isFailing) this.send(id, { kind: 'guest-failing' });
+  }
+
+  /** Sends an event to the state machine, and begins the kills that it asks for. */
+  send(id: number, event: RequestEvent<WaitingRequest>): void {
+    for (const { request, interrupted } of this.machine.send(id, event)) request.kill = { interrupted, done: this.kill(request) };
+  }
+
+  private async kill(request: WaitingRequest): Promise<void> {
+    const { instance } = request;
+    try {
+      // The instance may have been renamed since the request was queued.
+      const current = this.store.readNow((view) => findInstanceById(view, instance.id)) ?? instance;
+      await this.runtime.driver(current.type).kill(this.specs.known(current));
+    } catch (error) {
+      this.log.warn({ err: error, instance: instance.id }, 'could not kill an instance');
+    } finally {
+      this.send(instance.id, { kind: 'kill-finished', request });
+    }
+  }
+}

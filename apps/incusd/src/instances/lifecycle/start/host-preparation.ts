@@ -1,0 +1,36 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { NicAttachments } from '../../../networks/nic-attachments.port.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { confirmAll, followPorts } from '../../devices/nic/nic-reservations.js';
+import { DiskSizes } from '../../guest/disk-sizes.js';
+import { InstanceTemplates } from '../../guest/instance-templates.js';
+import { IdMaps } from '../../id-maps/id-maps.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+
+/** Prepares the root volume and the networks of an instance for its start. */
+@Injectable()
+export class HostPreparation {
+  constructor(
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(IdMaps) private readonly idMaps: IdMaps,
+    @Inject(DiskSizes) private readonly sizes: DiskSizes,
+    @Inject(InstanceTemplates) private readonly templates: InstanceTemplates,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @NicAttachments private readonly networks: NicAttachments,
+  ) {}
+
+  /** @returns The spec that the driver starts. */
+  async prepare(instance: InstanceRecord, leaseEpoch: string): Promise<InstanceSpec> {
+    await this.volumes.reach(this.specs.volumeOf(instance));
+    await this.sizes.reconcileRoot(instance.id, { overrides: false });
+    const spec = await this.specs.complete(instance, leaseEpoch);
+    // Nothing to undo: an instance keeps its DNS names and addresses while it is stopped.
+    await confirmAll(this.networks, instance);
+    await followPorts(this.networks, undefined, instance);
+    await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
+    await this.templates.applyPending(instance, spec);
+    return spec;
+  }
+}

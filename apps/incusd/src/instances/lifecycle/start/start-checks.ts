@@ -1,0 +1,56 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { LocalStore } from '@incus/db/local/local-store.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { LocalStoreOf, StoreOf } from '../../../store.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { refuseBusyVolumes } from '../../devices/host/disk-sources.js';
+import { refuseSharedName, refuseTakenAddresses } from '../../devices/nic/nic-conflicts.js';
+import { requireDescribable } from '../../listing/backup-description.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { PowerMachine } from '../power-machine.js';
+
+/** Decides whether an instance may start now. */
+@Injectable()
+export class StartChecks {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(PowerMachine) private readonly machine: PowerMachine,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+  ) {}
+
+  /**
+   * Waits for the cleanup after the previous run and, on shared storage, for this member's lease.
+   * @returns The epoch of the lease that the start runs under. @throws Fault `unavailable` during a move
+   */
+  async untilOwned(instance: InstanceRecord, signal: AbortSignal): Promise<string> {
+    await this.machine.untilCleanedUp(instance.id);
+    if (this.specs.isShared(instance)) await this.runtime.leaseRenewed(signal);
+    if (this.local.hasVolumeIntent(instance, 'departure')) throw new Fault('unavailable', 'The instance is being moved');
+    return this.runtime.leaseEpoch;
+  }
+
+  /** @throws Fault if the instance runs, or its snapshot rows are inconsistent */
+  requireStartable(instance: InstanceRecord): void {
+    if (this.runtime.isRunning(instance.id)) throw new Fault('invalid', 'The instance is already running');
+    this.store.readNow((view) => requireDescribable(view, instance));
+  }
+
+  /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes */
+  refuseConflicts(instance: InstanceRecord): void {
+    // Of two stopped instances the older one may start: a copy must not block the original.
+    const isRival = ({ id }: InstanceRecord): boolean => id < instance.id || this.runtime.isRunning(id);
+    // An instance that has run with a shared DNS name before may start again.
+    const isFirst = (instance.config['volatile.last_state.power'] ?? '') === '';
+    this.store.readNow((view) => {
+      refuseTakenAddresses(view, instance, isRival, () => 'start');
+      refuseSharedName(view, instance, () => (isFirst ? 'start' : undefined));
+      refuseBusyVolumes(view, instance, ({ id = 0, nodeId, config }) =>
+        nodeId === instance.nodeId ? this.runtime.isActive(id) : config['volatile.last_state.power'] === 'RUNNING',
+      );
+    });
+  }
+}

@@ -1,0 +1,74 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { keysOfType } from '@incus/api/instances/instance-config.js';
+import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances.repository.js';
+import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { StoreOf } from '../../../store.port.js';
+import { eventOf } from '../../core/instance-events.js';
+import { idmapJson } from '../../core/instance-spec.js';
+import { LostDisksService } from '../../guest/lost-disks.service.js';
+import { IdMaps, isIsolated } from '../../id-maps/id-maps.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { configChanges, hostNaming, READY_KEY, withSocketId, withVolatile } from '../../spec/volatile-keys.js';
+import { ownInstance } from '../own-instance.js';
+
+export type StartEvent = 'instance-started' | 'instance-restarted';
+
+/** The database writes of a start: the keys that the guest needs before it boots, and its power state afterwards. */
+@Injectable()
+export class StartRecords {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(IdMaps) private readonly idMaps: IdMaps,
+    @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /**
+   * Stores the volatile keys that the instance lacks, such as the MAC address of a NIC from a profile. They stay if the start fails.
+   * @returns The instance with the host interface names for this start, which only {@link recordStart} stores.
+   */
+  async completeConfig(id: number): Promise<InstanceRecord> {
+    await this.lostDisks.recordEjected(id);
+    const current = await ownInstance(this.store, this.thisMember, id);
+    const complete = this.store.readNow((view) => withSocketId(withVolatile(view, current), () => socketIdsOf(view, current.nodeId)));
+    const changes = configChanges(current.config, complete.config);
+    if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, id, changes));
+    return this.specs.withHostNames(await this.withIdRange(complete), this.store.readNow(hostNaming), () => undefined);
+  }
+
+  async recordStart(caller: Caller | undefined, instance: InstanceRecord, event: StartEvent): Promise<void> {
+    const map = idmapJson(this.idMaps.of(instance.type, instance.expandedConfig));
+    await this.store.transaction(async (tx) => {
+      await touchInstance(tx, instance.id, new Date().toISOString());
+      const keys = {
+        'volatile.last_state.power': 'RUNNING',
+        'volatile.idmap.current': map,
+        'volatile.idmap.next': map,
+        'volatile.last_state.idmap': '[]',
+        'volatile.apply_template': '',
+        // A restart records no stop, so the ready state is cleared here.
+        ...(event === 'instance-restarted' ? { [READY_KEY]: 'false' } : {}),
+        ...Object.fromEntries(this.specs.known(instance).nics.map((nic) => [`volatile.${nic.device}.host_name`, nic.hostName])),
+      };
+      patchInstanceConfig(tx, instance.id, keysOfType(instance.type, keys));
+      tx.emit(eventOf(caller, event, instance));
+    });
+  }
+
+  /** An isolated container gets a range of IDs that no other instance on this member uses. */
+  private async withIdRange(instance: InstanceRecord): Promise<InstanceRecord> {
+    const { id, type, config, expandedConfig } = instance;
+    if (!isIsolated(type, expandedConfig) && (config['volatile.idmap.base'] ?? '0') === '0') return instance;
+    const ids = await this.store.transaction(async (tx) => {
+      const own = { 'volatile.idmap.base': String(this.idMaps.baseFor(tx, instance)) };
+      const keys = { ...own, 'volatile.idmap.next': idmapJson(this.idMaps.of(type, { ...expandedConfig, ...own })) };
+      patchInstanceConfig(tx, id, keys);
+      return keys;
+    });
+    return { ...instance, config: { ...config, ...ids }, expandedConfig: { ...expandedConfig, ...ids } };
+  }
+}

@@ -1,0 +1,64 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { interfaces } from '../core/instance-spec.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { READY_KEY } from '../spec/volatile-keys.js';
+
+/** How the end of a guest is recorded. */
+export interface StopRecord {
+  readonly caller: Caller | undefined;
+  /** The lifecycle event: `instance-shutdown` after a clean shutdown. */
+  readonly event: 'instance-stopped' | 'instance-shutdown';
+  /** `volatile.last_state.power` stays RUNNING, so that the instance is started again later. */
+  readonly startsAgain?: boolean;
+  /** An ephemeral instance is not deleted. */
+  readonly keepsEphemeral?: boolean;
+}
+
+/** Cleans up after a guest has ended: the host's resources first, then the database. */
+@Injectable()
+export class StopRecords {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @EphemeralRemover private readonly ephemeral: EphemeralRemover,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** Frees what the guest held on the host. The database still says that it runs. */
+  async release(instance: InstanceRecord): Promise<void> {
+    await this.runtime.driver(instance.type).release(this.specs.known(instance));
+  }
+
+  /** Releases the instance, stores its power state and emits the event. An ephemeral instance is deleted. */
+  async record(instance: InstanceRecord, how: StopRecord): Promise<void> {
+    await this.release(instance);
+    const event = eventOf(how.caller, how.event, instance);
+    const isOurs = (await this.store.read((view) => findInstanceById(view, instance.id)))?.nodeId === this.thisMember.id;
+    if (!isOurs) return;
+    // As in Incus, the stop event follows the deletion event.
+    const isDeleted = instance.ephemeral && how.keepsEphemeral !== true;
+    const [removal] = isDeleted ? await Promise.allSettled([this.ephemeral.removeAfterStop(how.caller, instance)]) : [];
+    if (removal?.status === 'fulfilled') return this.store.transaction(async (tx) => tx.emit(event));
+    await this.store.transaction(async (tx) => {
+      if (findInstanceById(tx, instance.id)?.nodeId !== this.thisMember.id) return;
+      const nics = interfaces(instance.expandedDevices);
+      patchInstanceConfig(tx, instance.id, {
+        'volatile.last_state.power': how.startsAgain === true ? 'RUNNING' : 'STOPPED',
+        [READY_KEY]: 'false',
+        ...Object.fromEntries(nics.map(([device]) => [`volatile.${device}.host_name`, ''])),
+      });
+      tx.emit(event);
+    });
+    // A failed deletion is reported only after the stop has been recorded.
+    if (removal !== undefined) throw removal.reason;
+  }
+}
