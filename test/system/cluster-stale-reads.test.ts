@@ -75,10 +75,16 @@ test('an answer that is older than the client accepts is refused, and who says n
   expect(await ask('max-stale=0')).toBe(503);
   expect(await ask('no-cache')).toBe(503);
   expect(await ask()).toBe(503);
-  if (stockClient() === undefined) return;
-  const stock = cluster.member(1).incus(['list'], { client: 'stock' });
-  expect(stock).toMatchObject({ status: 1, stderr: expect.stringContaining('The cluster is unavailable') });
 }, 30_000);
+
+(stockClient() === undefined ? test.skip : test)(
+  'the stock client reports that the cluster is unavailable',
+  () => {
+    const stock = cluster.member(1).incus(['list'], { client: 'stock' });
+    expect(stock).toMatchObject({ status: 1, stderr: expect.stringContaining('The cluster is unavailable') });
+  },
+  30_000,
+);
 
 test('a member that starts alone says whom it waits for', async () => {
   await cluster.member(1).crash();

@@ -13,6 +13,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
 const usable = process.getuid?.() === 0 && ['apt-get', 'dpkg-shlibdeps', 'unshare'].every(has);
 const stockPackages = join(process.env['INCUS_TEST_CACHE'] ?? '/var/cache/incus-ts-tests', 'backports/debs');
+const stockClientPackage = (existsSync(stockPackages) ? readdirSync(stockPackages) : []).find((name) => name.startsWith('incus-client_'));
 
 /** Mounts the root and stays, so that the namespace does. */
 const SCRATCH = `
@@ -105,10 +106,8 @@ async function startDaemon(): Promise<ChildProcess> {
     expect(run('systemd-analyze', 'verify', '/lib/systemd/system/incusd.service').output).not.toMatch(/incusd\.service:\d+|not executable/);
   }, 300_000);
 
-  test('do not stand beside the stock client', () => {
-    const stock = existsSync(stockPackages) ? readdirSync(stockPackages).find((name) => name.startsWith('incus-client_')) : undefined;
-    if (stock === undefined) return;
-    const simulated = run('dpkg', '--dry-run', '-i', join(stockPackages, stock));
+  (stockClientPackage === undefined ? test.skip : test)('conflict with the stock client', () => {
+    const simulated = run('dpkg', '--dry-run', '-i', join(stockPackages, stockClientPackage ?? ''));
     expect(simulated.output).toMatch(/conflict/);
     expect(simulated.status).not.toBe(0);
   });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { refuseOrphans } from '../../apps/lxd-to-incus/src/host/orphans.js';
 import { OvnStack } from '../fixtures/ovn-stack.js';
-import { ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
+import { canUseOvn, ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
 
 /** `lxd-to-incus` takes a running LXD or stock Incus over with everything in it, and goes back. */
@@ -13,6 +13,9 @@ import { until } from '../fixtures/until.js';
 const ROOT = join(import.meta.dirname, '../..');
 /** With which the settings of a virtual machine begin. */
 const SETTINGS = '/usr/share/OVMF/OVMF_VARS_4M.ms.fd';
+
+// LXD then shifts the owners of files on every kernel, which is the harder case for a takeover.
+process.env['LXD_IDMAPPED_MOUNTS_DISABLE'] = 'true';
 
 /** Keeps the tests countable where nothing was unpacked. */
 const NONE: SourceKind = {
@@ -217,14 +220,13 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     server.incus('delete', 'fresh');
   });
 
-  test('networks of OVN keep their addresses, and nothing of the source is left there', async () => {
-    if (ovn === undefined) return;
+  (canUseOvn(kind) ? test : test.skip)('networks of OVN keep their addresses, and nothing of the source is left there', async () => {
     expect(inOvn()).toEqual(overlay);
     const listed = (): string => server.incus('list', 'inner', '--format', 'csv', '--columns', '4');
     await until(() => listed().includes('eth0'), 20_000, 'an address');
     expect(listed()).toContain('10.108.9.3 ');
     server.incus('exec', 'inner', '--', 'ping', '-c1', '-W5', '10.107.9.1');
-    expect(ovn.nbctl('list', 'dhcp_options') + ovn.nbctl('list', 'dns')).not.toContain(`${kind.folder}_switch`);
+    expect(`${ovn?.nbctl('list', 'dhcp_options')}${ovn?.nbctl('list', 'dns')}`).not.toContain(`${kind.folder}_switch`);
   });
 
   test('a virtual machine starts with its disk and the boot entries of its firmware', () => {
@@ -274,33 +276,42 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     expect(readFileSync(join(server.base, 'source.log'), 'utf8')).not.toContain('level=fatal');
   });
 
-  test('a file whose owner cannot change is found first, and the source is restored if it appears later', async () => {
-    const [file, inVolume] = [join(rootfsOf(server.dir), 'root/file'), join(server.dir, 'storage-pools/default/custom/default_data/file')];
-    // The source has idmapped mounts.
-    if (statSync(file).uid === 0) return;
-    const setFlags = (sign: string): void => {
-      execFileSync('chattr', [`${sign}i`, file]);
-      execFileSync('chattr', [`${sign}a`, inVolume]);
-    };
-    const owners = (): string => server.ok('exec', 'web', '--', 'find', '/', '/mnt', '-xdev', '-type', 'f', '!', '-user', '0');
-    const [content, before] = [server.ok(...CONTENT), owners()];
-    const late = server.startTakeover([]);
-    await until(() => late.said().includes('Proceed?'), 60_000, 'the question');
-    setFlags('+');
-    late.answer('yes');
-    const moved = file.replace(server.dir, server.incusDir);
-    const said = await late.ended.then(() => '', String);
-    expect(said).toContain('was restored. Reason: ');
-    expect(said).toContain(`Cannot change the owner of "${moved}": Operation not permitted`);
-    expect(server.ok(...CONTENT)).toBe(content);
-    expect(owners()).toBe(before);
-    expect(server.ok('exec', 'db', '--', 'stat', '-c', '%u', '/bin')).toBe('0\n');
-    const look = await server.startTakeover(['--yes']).ended.then(() => '', String);
-    setFlags('-');
-    expect(look).toContain(`"${file}": it is immutable`);
-    expect(look).toContain(`"${inVolume}": it is append-only`);
-    expect(look).toContain('Nothing was changed');
-  }, 300_000);
+  /** Stock Incus uses idmapped mounts, so a takeover has no owners to change. */
+  const withShiftedOwners = kind.name === 'LXD' ? test : test.skip;
+
+  withShiftedOwners(
+    'a file whose owner cannot change is found first, and the source is restored if it appears later',
+    async () => {
+      const [file, inVolume] = [
+        join(rootfsOf(server.dir), 'root/file'),
+        join(server.dir, 'storage-pools/default/custom/default_data/file'),
+      ];
+      expect(statSync(file).uid).not.toBe(0);
+      const setFlags = (sign: string): void => {
+        execFileSync('chattr', [`${sign}i`, file]);
+        execFileSync('chattr', [`${sign}a`, inVolume]);
+      };
+      const owners = (): string => server.ok('exec', 'web', '--', 'find', '/', '/mnt', '-xdev', '-type', 'f', '!', '-user', '0');
+      const [content, before] = [server.ok(...CONTENT), owners()];
+      const late = server.startTakeover([]);
+      await until(() => late.said().includes('Proceed?'), 60_000, 'the question');
+      setFlags('+');
+      late.answer('yes');
+      const moved = file.replace(server.dir, server.incusDir);
+      const said = await late.ended.then(() => '', String);
+      expect(said).toContain('was restored. Reason: ');
+      expect(said).toContain(`Cannot change the owner of "${moved}": Operation not permitted`);
+      expect(server.ok(...CONTENT)).toBe(content);
+      expect(owners()).toBe(before);
+      expect(server.ok('exec', 'db', '--', 'stat', '-c', '%u', '/bin')).toBe('0\n');
+      const look = await server.startTakeover(['--yes']).ended.then(() => '', String);
+      setFlags('-');
+      expect(look).toContain(`"${file}": it is immutable`);
+      expect(look).toContain(`"${inVolume}": it is append-only`);
+      expect(look).toContain('Nothing was changed');
+    },
+    300_000,
+  );
 
   const killAndGoBack = async (isTime: (said: string) => boolean): Promise<void> => {
     const content = server.ok(...CONTENT);
@@ -318,7 +329,6 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
 
   for (const step of kind.name === 'LXD' ? ['Stopping', 'Moving', 'Giving'] : [])
     test(`killed at "${step}", it says what to do, and goes back`, async () => {
-      if (step === 'Giving' && statSync(join(rootfsOf(server.dir), 'root/file')).uid === 0) return;
       await killAndGoBack((said) => said.includes(`\n${step} `));
     }, 300_000);
 });

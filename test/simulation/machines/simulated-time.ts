@@ -4,6 +4,8 @@ import type { Process } from './process.js';
 
 // Node's own, before they are replaced.
 const afterThisTurn = globalThis.setImmediate;
+/** One for all runs: before Node 24, each storage that was ever used slows down every later promise. */
+const running = new AsyncLocalStorage<Process>();
 
 /** What `setTimeout` and its like return. */
 export class Timer {
@@ -22,7 +24,6 @@ export class SimulatedTime {
   /** Tells what happens, for whoever wants to know why. */
   trace: ((line: string) => void) | undefined;
   private readonly schedule = new Schedule();
-  private readonly running = new AsyncLocalStorage<Process>();
 
   get nowMs(): number {
     return this.schedule.now;
@@ -30,7 +31,7 @@ export class SimulatedTime {
 
   /** Whose code runs. Undefined: that of the simulation itself. */
   get process(): Process | undefined {
-    return this.running.getStore();
+    return running.getStore();
   }
 
   tell(who: string, what: string): void {
@@ -74,6 +75,6 @@ export class SimulatedTime {
     if (process === undefined) return work();
     if (process.isOver) return;
     if (process.isStopped) process.waiting.push(() => this.schedule.after(0, () => this.happen(timer, work, process)));
-    else this.running.run(process, work);
+    else running.run(process, work);
   }
 }

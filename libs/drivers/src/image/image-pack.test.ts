@@ -99,8 +99,7 @@ describe('packing a volume', () => {
     expect(readdirSync(folder).filter((name) => name.startsWith('image.meta-'))).toEqual([]);
   });
 
-  test('a compressor that is not installed is named', async () => {
-    if (existsSync('/usr/bin/pigz')) return;
+  (existsSync('/usr/bin/pigz') ? test.skip : test)('a compressor that is not installed is named', async () => {
     await expect(pack('pigz')).rejects.toThrow(/Failed to run pigz/);
   });
 });

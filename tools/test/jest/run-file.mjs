@@ -1,0 +1,72 @@
+/** Runs test files with jest-circus in the main context of this process, one after the other. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createRequire, register } from 'node:module';
+import { pathToFileURL } from 'node:url';
+import { setGlobals } from './globals.mjs';
+import { resetJest } from './jest-object.mjs';
+import { mapStackTraces } from './stack-traces.mjs';
+
+const require = createRequire(import.meta.url);
+const circus = require('jest-circus/runner').default;
+
+register('./module-hooks.mjs', import.meta.url);
+mapStackTraces();
+
+/**
+ * Before Node 24, each storage that was ever used slows down every later promise, and jest-circus makes one for each file.
+ * @type {Set<AsyncLocalStorage<unknown>>}
+ */
+const usedStorages = new Set();
+AsyncLocalStorage.prototype.run = new Proxy(Reflect.get(AsyncLocalStorage.prototype, 'run'), {
+  apply(run, storage, args) {
+    usedStorages.add(storage);
+    return Reflect.apply(run, storage, args);
+  },
+});
+
+/** The part of jest's runtime that jest-circus calls, on top of Node's own module loader. */
+const runtime = {
+  /** jest-circus keeps the tests of a file in its module, and its event handlers in a global. @param {string} path */
+  requireInternalModule(path) {
+    delete require.cache[path];
+    Reflect.set(globalThis, Symbol.for('EVENT_HANDLERS'), undefined);
+    return require(path);
+  },
+  requireModule: require,
+  unstable_shouldLoadAsEsm: () => true,
+  /** @param {string} path */
+  unstable_importModule: (path) => import(pathToFileURL(path).href),
+  setGlobalsForRuntime: setGlobals,
+  enterTestCode() {},
+  leaveTestCode() {},
+};
+
+/**
+ * @param {string} path
+ * @param {import('jest-runner').Config.GlobalConfig} globalConfig
+ * @param {import('jest-runner').Config.ProjectConfig} config
+ * @returns {Promise<import('@jest/test-result').TestResult>}
+ */
+export async function runFile(path, globalConfig, config) {
+  const environment = { ...process.env };
+  const start = Date.now();
+  /** @type {import('@jest/test-result').TestResult} */
+  let result;
+  try {
+    result = await circus(globalConfig, config, { global: globalThis }, runtime, path);
+  } finally {
+    resetJest();
+    for (const storage of usedStorages) storage.disable();
+    usedStorages.clear();
+    for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
+    Object.assign(process.env, environment);
+  }
+  const end = Date.now();
+  return {
+    ...result,
+    // The details hold the values that were compared, which a worker may not be able to send.
+    testResults: result.testResults.map((test) => ({ ...test, failureDetails: [] })),
+    skipped: result.testResults.length === result.numPendingTests,
+    perfStats: { ...result.perfStats, start, end, runtime: end - start, slow: end - start > config.slowTestThreshold * 1000 },
+  };
+}

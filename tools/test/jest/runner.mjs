@@ -1,0 +1,44 @@
+/**
+ * The `runner` of jest.config.mjs. Jest's own gives each test file a new VM context and loads every module again; with this one a
+ * process loads each module once. See docs/decisions/0026-fast-tests.md.
+ */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+
+/** @typedef {Pick<typeof import('./run-file.mjs'), 'runFile'>} FileRunner */
+
+export default class Runner {
+  /** @param {import('jest-runner').Config.GlobalConfig} globalConfig */
+  constructor(globalConfig) {
+    this.globalConfig = globalConfig;
+  }
+
+  /** @type {import('jest-runner').CallbackTestRunnerInterface['runTests']} */
+  runTests = async (tests, watcher, onStart, onResult, onFailure, { serial }) => {
+    const waiting = [...tests];
+    /** @param {FileRunner} runner */
+    const drain = async (runner) => {
+      for (let test = waiting.shift(); test !== undefined && !watcher.isInterrupted(); test = waiting.shift()) {
+        const current = test;
+        await onStart(current);
+        await runner.runFile(current.path, this.globalConfig, current.context.config).then(
+          (result) => onResult(current, result),
+          (error) => onFailure(current, error),
+        );
+      }
+    };
+    if (serial) return drain(await import('./run-file.mjs'));
+
+    /** @type {typeof import('jest-worker')} */
+    const { Worker } = createRequire(import.meta.url)('jest-worker');
+    const numWorkers = Math.min(this.globalConfig.maxWorkers, tests.length);
+    const workers = new Worker(join(import.meta.dirname, 'worker.cjs'), {
+      exposedMethods: ['runFile'],
+      numWorkers,
+      maxRetries: 0,
+      forkOptions: { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'json' },
+    });
+    await Promise.all(Array.from({ length: numWorkers }, () => drain(/** @type {FileRunner} */ (/** @type {unknown} */ (workers)))));
+    await workers.end();
+  };
+}

@@ -1,0 +1,86 @@
+/**
+ * `prepare.mjs STEP`: gives a host with nothing but Node and root what the tests need. Each step does nothing when its result is
+ * already there. It prints a {@link Prepared} as JSON; messages go to standard error.
+ */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  BUILD_PACKAGES,
+  ensurePackages,
+  ensureSubordinateIds,
+  isDebian,
+  newerQemu,
+  RUN_PACKAGES,
+  stockClient70,
+  stockIncus,
+  stockLxd,
+  TEST_PACKAGES,
+  VIRTUAL_MACHINE_PACKAGES,
+} from '../debian.mjs';
+import { cache, isDebianRoot, NEWER_QEMU, root } from './place.mjs';
+
+/**
+ * @typedef {object} Prepared
+ * @property {Record<string, string>} [environment] Variables for the tests.
+ * @property {string[]} [unavailable] What cannot be tested on this host.
+ */
+
+const say = console.error;
+
+/** A failure does not end the run: the tests that need the result report it. @param {string[]} script */
+function make(...script) {
+  spawnSync(process.execPath, script, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] });
+}
+
+/** @type {Record<string, () => Prepared | void>} */
+const STEPS = {
+  compilers() {
+    if (isDebianRoot) ensurePackages(BUILD_PACKAGES, say);
+  },
+  'npm packages'() {
+    if (existsSync(join(root, 'node_modules/jest'))) return;
+    execFileSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: root, stdio: ['ignore', 2, 2] });
+  },
+  'Debian packages'() {
+    if (!isDebianRoot) return;
+    ensurePackages([...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES], say);
+    ensureSubordinateIds(say);
+  },
+  'stock programs'() {
+    if (!isDebian()) return {};
+    const [incus, client70, lxd] = [stockIncus(cache, say), stockClient70(cache, say), stockLxd(cache, say)];
+    const paths = incus && { INCUS_STOCK_CLIENT: incus.client, INCUS_STOCK_DAEMON: incus.daemon, INCUS_STOCK_LIBRARIES: incus.libraries };
+    const wanted = { 'the comparisons with stock Incus': incus, 'the tests with the 7.0 client': client70, 'the move from LXD': lxd };
+    return {
+      environment: { ...paths, INCUS_STOCK_CLIENT_70: client70 ?? '' },
+      unavailable: Object.entries(wanted).flatMap(([tests, found]) => (found ? [] : [`${tests} (no packages for this host)`])),
+    };
+  },
+  // Tests run in their own network namespace and cannot reach the mirror.
+  'container image'() {
+    make('test/fixtures/images/debian.mjs', '--compression', 'gz');
+  },
+  'VM image'() {
+    if (process.arch === 'x64') make('tools/virtual-machine-image.mjs');
+  },
+  'Debian hosts'() {
+    for (const release of (process.env.INCUS_TEST_RELEASES ?? 'bookworm').split(',')) make('test/installed/base.mjs', release);
+  },
+  'released packages'() {
+    make('test/installed/released.mjs');
+  },
+  'other QEMUs'() {
+    ensurePackages(['qemu-system-arm', 'qemu-efi-aarch64'], say);
+    for (const [name, suite] of Object.entries(NEWER_QEMU))
+      if (newerQemu(cache, suite, say) === undefined) throw new Error(`Debian ${suite} has no QEMU for this host, which ${name} needs`);
+    make('tools/virtual-machine-image.mjs', '--arm64');
+  },
+  'Debian VM image'() {
+    make('test/fixtures/images/debian-machine.mjs');
+  },
+};
+
+const step = STEPS[process.argv[2] ?? ''];
+if (step === undefined) throw new Error(`Name one of these steps: ${Object.keys(STEPS).join(', ')}`);
+console.log(JSON.stringify(step() ?? {}));
