@@ -78,7 +78,7 @@ try {
     [`create a network with ${PORTS} interfaces`, await timed(() => driver.converge(network(80), nics)), ''],
     ['add one more interface', await times((round) => driver.reserve(network(80), nic(PORTS + round))), '≤ 20 ms'],
     ['remove an interface', await times((round) => driver.release(network(80), nic(PORTS + round))), ''],
-    ['change an access list that all use', await times((round) => driver.applyAccessLists(network(81 + round))), '≤ 300 ms'],
+    ['change an access list that all use', await times((round) => driver.applyAcls(network(81 + round))), '≤ 300 ms'],
     ['compare the network with the database', await times(() => driver.applyRules(network(80 + ROUNDS), nics)), ''],
   ] as const;
   const version = execFileSync('ovn-nbctl', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';

@@ -290,13 +290,13 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
     };
     const content = (): string => stack.nbctl('--bare', '--columns=name,external_ids', 'list', 'logical_switch');
     try {
-      expect(await driver.applyAccessLists(withRule('10.1.0.9'))).toBe(false);
+      expect(await driver.applyAcls(withRule('10.1.0.9'))).toBe(false);
       await driver.converge(withRule('10.1.0.9'), [nic]);
       for (const [source, groups] of [
         ['db', ['incus_net8_acl1', 'incus_net8_acl2']],
         ['10.1.0.8', ['incus_net8_acl1']],
       ] as const) {
-        expect(await driver.applyAccessLists(withRule(source))).toBe(true);
+        expect(await driver.applyAcls(withRule(source))).toBe(true);
         expect(
           stack
             .names()
@@ -308,7 +308,7 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
         await driver.applyRules(withRule(source), [nic]);
         expect(content()).toBe(before);
       }
-      await driver.applyAccessLists(withRule('$blocked'));
+      await driver.applyAcls(withRule('$blocked'));
       expect(stack.nbctl('--bare', '--columns=match', 'list', 'acl')).toContain('ip4.src == $incus_net8_set3_ip4');
       expect(stack.nbctl('--bare', '--columns=addresses', 'list', 'address_set', 'incus_net8_set3_ip4').trim()).toBe(
         '10.2.0.1/32 10.2.0.2/31',

@@ -3,7 +3,6 @@ import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { configMap, flag, integer, list, text } from '@incus/api/values/go-json.schema.js';
 import type { LogPeer } from '@incus/cluster/ports/replicated-log.js';
-import type { NetworkType } from '@incus/db/repositories/networks.repository.js';
 
 /** What a server and the members of a cluster say to each other when it joins, or needs a new log. */
 
@@ -79,7 +78,7 @@ export interface Examination {
   readonly problems: readonly string[];
   readonly keys: readonly ClusterMemberConfigKey[];
   readonly pools: readonly { readonly name: string; readonly driver: string }[];
-  readonly networks: readonly { readonly name: string; readonly type: NetworkType }[];
+  readonly networks: readonly { readonly name: string; readonly type: string }[];
   /** Of the database, which the applicant is given. */
   readonly databaseBytes: number;
   /** Those that are there. Addresses are `host:port`. */

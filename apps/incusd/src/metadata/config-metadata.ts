@@ -13,13 +13,7 @@ import type { MetadataConfig, MetadataConfigKey, MetadataConfiguration } from '@
 import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/api/server/server-config-keys.js';
 import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server/server-config-texts.js';
 import { anything, type Check, isSize } from '@incus/api/values/value-checks.js';
-import { BGP_PEER_RULES, BGP_PEER_TEXTS } from '@incus/drivers/network/config/bgp-peers.js';
-import { BRIDGE_RULES, TUNNEL_RULES } from '@incus/drivers/network/bridge/bridge-rules.js';
-import { BRIDGE_TEXTS, TUNNEL_TEXTS } from '@incus/drivers/network/bridge/bridge-texts.js';
-import { PARENT_RULES, type ParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
-import { PARENT_TEXTS } from '@incus/drivers/network/parent/parent-texts.js';
-import { OVN_RULES, OVN_TUNNEL_RULES } from '@incus/drivers/network/ovn/ovn-rules.js';
-import { OVN_TEXTS } from '@incus/drivers/network/ovn/ovn-texts.js';
+import { networkTypes } from '@incus/drivers/network/registry.js';
 import { BTRFS_POOL_RULES } from '@incus/drivers/storage/btrfs/btrfs-back-end.js';
 import { LVM_POOL_RULES, LVM_VOLUME_RULES } from '@incus/drivers/storage/lvm/lvm-back-end.js';
 import { CUSTOM_VOLUME_RULES, DIR_POOL_RULES, POOL_RULES, presets } from '@incus/drivers/storage/volume-config.js';
@@ -52,14 +46,7 @@ export function configurationMetadata(): MetadataConfiguration {
     ),
     instance: grouped(instanceGroup, instance()),
     kernel: grouped(() => 'limits', kernelLimits()),
-    network_bridge: grouped(() => 'common', bridge()),
-    network_macvlan: grouped(() => 'common', parentNetwork('macvlan')),
-    network_ovn: grouped(
-      () => 'common',
-      described({ ...OVN_RULES, ...tunnels(OVN_TUNNEL_RULES), ...USER_CHECKS }, { ...OVN_TEXTS, ...tunnels(TUNNEL_TEXTS), ...USER_KEYS }),
-    ),
-    network_physical: grouped(() => 'common', parentNetwork('physical')),
-    network_sriov: grouped(() => 'common', parentNetwork('sriov')),
+    ...networks(),
     network_zone: grouped(() => 'common', zone()),
     project: grouped(
       projectGroup,
@@ -200,22 +187,14 @@ function device(kind: DeviceKind): MetadataConfig[string][string]['keys'] {
   }));
 }
 
-const tunnels = <T>(table: Readonly<Record<string, T>>): Record<string, T> =>
-  Object.fromEntries(Object.entries(table).map(([name, value]) => [`tunnel.NAME.${name}`, value]));
-
-function bridge(): Described {
-  return described(
-    { ...BRIDGE_RULES, ...bgpPeers(BGP_PEER_RULES), ...tunnels(TUNNEL_RULES), ...USER_CHECKS },
-    { ...BRIDGE_TEXTS, ...bgpPeers(BGP_PEER_TEXTS), ...tunnels(TUNNEL_TEXTS), ...USER_KEYS },
+function networks(): MetadataConfig {
+  const types = networkTypes().sort((a, b) => (a.name < b.name ? -1 : 1));
+  return Object.fromEntries(
+    types.map(({ name, keys }) => [
+      `network_${name}`,
+      grouped(() => 'common', described({ ...keys.checks, ...USER_CHECKS }, { ...keys.texts, ...USER_KEYS })),
+    ]),
   );
-}
-
-const bgpPeers = <T>(table: Readonly<Record<string, T>>): Record<string, T> =>
-  Object.fromEntries(Object.entries(table).map(([name, value]) => [`bgp.peers.NAME.${name}`, value]));
-
-function parentNetwork(type: ParentNetworkType): Described {
-  const [checks, texts] = type === 'physical' ? [bgpPeers(BGP_PEER_RULES), bgpPeers(BGP_PEER_TEXTS)] : [{}, {}];
-  return described({ ...PARENT_RULES[type], ...checks, ...USER_CHECKS }, { ...PARENT_TEXTS[type], ...texts, ...USER_KEYS });
 }
 
 function zone(): Described {

@@ -9,7 +9,11 @@ import { checkIfMatch, created, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
 import { NetworkLeases } from './leases/network-leases.service.js';
 import { networkEtag } from './listing/network-render.js';
-import { NetworksService } from './lifecycle/networks.service.js';
+import { NetworkListingService } from './listing/network-listing.service.js';
+import { NetworkCreateService } from './lifecycle/network-create.service.js';
+import { NetworkRemoveService } from './lifecycle/network-remove.service.js';
+import { NetworkRenameService } from './lifecycle/network-rename.service.js';
+import { NetworkUpdateService } from './lifecycle/network-update.service.js';
 
 /** The contract leaves the project out of these, even when listing all projects. */
 const urlOf = (name: string): string => `/1.0/networks/${name}`;
@@ -20,7 +24,11 @@ const targetOf = (query: URLSearchParams): string => query.get('target') ?? '';
 @Controller('1.0/networks')
 export class NetworksController {
   constructor(
-    @Inject(NetworksService) private readonly networks: NetworksService,
+    @Inject(NetworkListingService) private readonly networks: NetworkListingService,
+    @Inject(NetworkCreateService) private readonly creation: NetworkCreateService,
+    @Inject(NetworkUpdateService) private readonly updates: NetworkUpdateService,
+    @Inject(NetworkRenameService) private readonly renaming: NetworkRenameService,
+    @Inject(NetworkRemoveService) private readonly removal: NetworkRemoveService,
     @Inject(NetworkLeases) private readonly networkLeases: NetworkLeases,
   ) {}
 
@@ -32,7 +40,7 @@ export class NetworksController {
 
   @Post()
   async create(@CallerOf caller: Caller, @QueryOf query: URLSearchParams, @Json(NetworksPostSchema) post: NetworksPost): Promise<Reply> {
-    const { project } = await this.networks.create(caller, post, targetOf(query));
+    const { project } = await this.creation.create(caller, post, targetOf(query));
     return created(link(project, 'networks', post.name));
   }
 
@@ -50,7 +58,7 @@ export class NetworksController {
     @QueryOf query: URLSearchParams,
     @Json(NetworkPutSchema) put: NetworkPut,
   ): Promise<Reply> {
-    await this.networks.update(
+    await this.updates.update(
       caller,
       name,
       (current) => {
@@ -70,7 +78,7 @@ export class NetworksController {
     @QueryOf query: URLSearchParams,
     @Json(NetworkPutPatchSchema) patch: Partial<NetworkPut>,
   ): Promise<Reply> {
-    await this.networks.update(
+    await this.updates.update(
       caller,
       name,
       (current: Network) => {
@@ -84,13 +92,13 @@ export class NetworksController {
 
   @Post(':name')
   async rename(@CallerOf caller: Caller, @PathName('name') name: string, @Json(NetworkPostSchema) post: NetworkPost): Promise<Reply> {
-    const { project } = await this.networks.rename(caller, name, post.name);
+    const { project } = await this.renaming.rename(caller, name, post.name);
     return created(link(project, 'networks', post.name));
   }
 
   @Delete(':name')
   async remove(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
-    await this.networks.remove(caller, name);
+    await this.removal.remove(caller, name);
     return sync();
   }
 

@@ -1,10 +1,6 @@
 import { Module } from '@nestjs/common';
-import { BridgeDriver } from '@incus/drivers/network/bridge/bridge.driver.js';
-import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import { FakeNetworkDriver, FakeParentDriver } from '@incus/drivers/network/fake/fake.driver.js';
-import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
-import { ParentDriver } from '@incus/drivers/network/parent/parent.driver.js';
-import { PARENT_NETWORK_TYPES } from '@incus/drivers/network/parent/parent-rules.js';
+import type { NetworkDriverContext } from '@incus/drivers/network/network-type.js';
+import { networkTypes } from '@incus/drivers/network/registry.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
@@ -44,7 +40,18 @@ import { NetworksHere } from './state/networks-here.js';
 import { NetworkTurns } from './state/network-turns.js';
 import { NetworksController } from './networks.controller.js';
 import { NetworksReconciler } from './reconcile/networks.reconciler.js';
-import { NetworksService } from './lifecycle/networks.service.js';
+import { NetworkApplier } from './reconcile/network-applier.js';
+import { NetworkChanges } from './lifecycle/network-changes.js';
+import { NetworkConfigChecks } from './lifecycle/network-config-checks.js';
+import { NetworkCreateService } from './lifecycle/network-create.service.js';
+import { NetworkFailures } from './state/network-failures.js';
+import { NetworkLeftovers } from './reconcile/network-leftovers.js';
+import { NetworkListingService } from './listing/network-listing.service.js';
+import { NetworkRemoveService } from './lifecycle/network-remove.service.js';
+import { NetworkRenameService } from './lifecycle/network-rename.service.js';
+import { NetworkUpdateService } from './lifecycle/network-update.service.js';
+import { OverlayRepair } from './ovn/overlay-repair.js';
+import { StandaloneNetworks } from './lifecycle/standalone-networks.service.js';
 import { NicAttachments } from './nic-attachments.port.js';
 import { NicAttachmentsService } from './nic-attachments.service.js';
 import { UnmanagedInterfaces } from './listing/unmanaged-interfaces.js';
@@ -65,35 +72,30 @@ export const networkDriversProvider = {
     ovn: OvnSettings,
     stored?: StoredNetworks,
   ): NetworkDrivers => {
-    const parents = PARENT_NETWORK_TYPES.map(
-      (type) => new (settings.fake ? FakeParentDriver : ParentDriver)(type, settings.paths.networks),
-    );
-    const bridge = settings.fake
-      ? new FakeNetworkDriver()
-      : new BridgeDriver({
-          varDir: settings.paths.dir,
-          logDir: settings.paths.logs,
-          macSeed: () => certificate.fingerprint,
-          memberId: () => thisMember.id,
-          macPattern: (id) => ovn.macPattern(id),
-          verbose: settings.debug,
-          warn: (message) => log.warn(message),
-        });
-    const overlay = new OvnDriver({
-      northbound: () => ovn.northbound(),
-      openVSwitch: () => ovn.openVSwitch(),
-      integrationBridge: () => ovn.integration().bridge,
-      owner: () => ovn.owner,
+    const context: NetworkDriverContext = {
       varDir: settings.paths.dir,
-      ...(stored === undefined ? {} : { stored: (id) => stored.of(id) }),
+      logDir: settings.paths.logs,
+      networksDir: settings.paths.networks,
+      verbose: settings.debug,
       memberId: () => thisMember.id,
       macSeed: () => certificate.fingerprint,
       macPattern: (id) => ovn.macPattern(id),
-      onForeignChange: () => ovn.onForeignChange(),
       warn: (message) => log.warn(message),
-    });
-    const all = [bridge, ...parents, ...(settings.fake ? [] : [overlay])];
-    return new Map<string, NetworkDriver>(all.map((driver) => [driver.type, driver]));
+      ovn: {
+        northbound: () => ovn.northbound(),
+        openVSwitch: () => ovn.openVSwitch(),
+        integrationBridge: () => ovn.integration().bridge,
+        owner: () => ovn.owner,
+        ...(stored === undefined ? {} : { stored: (id) => stored.of(id) }),
+        onForeignChange: () => ovn.onForeignChange(),
+      },
+    };
+    return new Map(
+      networkTypes().flatMap((type) => {
+        const driver = settings.fake ? type.createFakeDriver?.(context) : type.createDriver(context);
+        return driver === undefined ? [] : [[type.name, driver] as const];
+      }),
+    );
   },
 };
 
@@ -142,20 +144,21 @@ export const networkDriversProvider = {
     NetworkTurns,
     NetworkZonesService,
     NetworksReconciler,
-    NetworksService,
+    NetworkApplier,
+    NetworkChanges,
+    NetworkConfigChecks,
+    NetworkCreateService,
+    NetworkFailures,
+    NetworkLeftovers,
+    NetworkListingService,
+    NetworkRemoveService,
+    NetworkRenameService,
+    NetworkUpdateService,
+    OverlayRepair,
+    StandaloneNetworks,
     NicAttachmentsService,
     { provide: NicAttachments.token, useExisting: NicAttachmentsService },
   ],
-  exports: [
-    NetworksHere,
-    UplinkWatch,
-    BgpSpeaker,
-    DnsServer,
-    ForwardingWatch,
-    OverlayReconciler,
-    NetworksService,
-    NetworksReconciler,
-    NicAttachments.token,
-  ],
+  exports: [NetworksHere, UplinkWatch, BgpSpeaker, DnsServer, ForwardingWatch, OverlayReconciler, NetworksReconciler, NicAttachments.token],
 })
 export class NetworksModule {}

@@ -5,7 +5,8 @@ import type { Network } from '@incus/api/networks/network.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import type { Caller } from '../access/caller.js';
 import { NetworkAllocationsService } from './leases/network-allocations.service.js';
-import { NetworksService } from './lifecycle/networks.service.js';
+import { NetworkListingService } from './listing/network-listing.service.js';
+import { NetworkUsers } from './listing/network-users.js';
 
 let slice: NetworksSlice;
 beforeEach(async () => {
@@ -339,7 +340,7 @@ describe('reading', () => {
       ...{ project: 'tight', allProjects: false, signal: new AbortController().signal },
       requestor: { username: 'f', protocol: 'tls', address: '' },
     };
-    const networks = await slice.service(NetworksService).list(client);
+    const networks = await slice.service(NetworkListingService).list(client);
     expect(networks.map(({ name, config }) => [name, config])).toEqual([['br1', {}]]);
     const allocations = await slice.service(NetworkAllocationsService).list(client);
     expect(allocations.map(({ addresses }) => addresses)).toEqual(['10.1.3.1/24']);
@@ -406,4 +407,34 @@ test('what only OVN networks have is refused in the words of the contract', asyn
     const reply = await slice.ask('GET', `/1.0/networks/br0/${path}`);
     expect([reply.status, reply.error]).toEqual([400, `Network driver "bridge" does not support ${feature}`]);
   }
+});
+
+describe('which network a NIC uses', () => {
+  const usersOf = async (name: string): Promise<string[]> => ((await slice.ok('GET', `/1.0/networks/${name}`)) as Network).used_by;
+
+  test.each([
+    [{ network: 'br0' }, true],
+    [{ nictype: 'bridged', parent: 'br0' }, true],
+    [{ parent: 'br0', vlan: '5' }, false],
+    [{ parent: 'br1' }, false],
+  ])('a NIC with %j uses br0: %s', async (nic: Record<string, string>, uses) => {
+    await create('br0');
+    await slice.addInstance('web', nic);
+    expect(await usersOf('br0')).toEqual(uses ? ['/1.0/instances/web'] : []);
+  });
+
+  test('a disk with the option "network" uses no network', async () => {
+    await create('br0');
+    await slice.addInstance('web', { network: 'br0' });
+    await slice.sql('UPDATE instances_devices SET type = 2');
+    expect(await usersOf('br0')).toEqual([]);
+  });
+
+  test.each([
+    ['eth0', '5', 'eth0.5'],
+    ['averylongname0', '4094', 'incus-vlan-4094'],
+  ])('a NIC with parent %s and VLAN %s uses the interface %s', async (parent, vlan, name) => {
+    await slice.addInstance('web', { parent, vlan });
+    expect(slice.store.readNow((view) => new NetworkUsers(view, []).ofInterface(name))).toEqual(['/1.0/instances/web']);
+  });
 });

@@ -13,6 +13,7 @@ import { removalNote } from '../values/removed-keys.js';
 import { proxyError, requireFewProxyPorts } from './proxy-device.js';
 import { byteLength } from '../values/value-checks.js';
 import { LIST_LIMITS, requireAtMost, requireShortLists } from '../values/list-limits.js';
+import { findNetworkTypeFacts } from '../networks/network-types.js';
 
 /** A network managed by us, as far as a network card's options depend on it. */
 export interface NetworkFacts {
@@ -201,19 +202,11 @@ function kindOf(type: string, device: Readonly<ConfigMap>, context: Pick<DeviceC
   }
 }
 
-const NIC_TYPES: Readonly<Record<string, string>> = {
-  bridge: 'bridged',
-  macvlan: 'macvlan',
-  sriov: 'sriov',
-  ovn: 'ovn',
-  physical: 'physical',
-};
-
 function nicTypeOfNetwork(name: string, context: Pick<DeviceContext, 'findNetwork' | 'project'>): string {
   const network = context.findNetwork(name);
   if (network === undefined)
     throw notFound(`Failed to load network ${quote(name)} for project ${quote(context.project)}: Network not found`);
-  const nicType = NIC_TYPES[network.type];
+  const nicType = findNetworkTypeFacts(network.type)?.nicType;
   if (nicType === undefined) throw invalid(`Unrecognised NIC network type for network ${quote(name)}`);
   return nicType;
 }

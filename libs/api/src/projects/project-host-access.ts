@@ -18,8 +18,8 @@ interface Project {
 
 /** Facts from the database that the checks of devices need. */
 export interface DeviceSurroundings {
-  /** Routes of a NIC on such a network stay inside of OVN. */
-  readonly isOvn: (network: string) => boolean;
+  /** Whether the routes of a NIC on this network go into the host's routing table. */
+  readonly nicRoutesOnHost: (network: string) => boolean;
   readonly poolConfig: (pool: string) => ConfigMap;
 }
 
@@ -46,7 +46,12 @@ export function checkDeviceHostAccess(
   }
 }
 
-function nicRefusal(restrictions: ConfigMap, nic: ConfigMap, former: ConfigMap, { isOvn }: DeviceSurroundings): string | undefined {
+function nicRefusal(
+  restrictions: ConfigMap,
+  nic: ConfigMap,
+  former: ConfigMap,
+  { nicRoutesOnHost }: DeviceSurroundings,
+): string | undefined {
   // A project that may use unmanaged NICs can reach the host's network anyway.
   if (nic['type'] !== 'nic' || restriction(restrictions, 'restricted.devices.nic') === 'allow') return undefined;
   if (nic['host_name'] && nic['host_name'] !== former['host_name'])
@@ -54,7 +59,7 @@ function nicRefusal(restrictions: ConfigMap, nic: ConfigMap, former: ConfigMap, 
   const network = nic['network'] ?? '';
   const known = new Set(former['network'] === network ? routesOf(former) : []);
   const added = routesOf(nic).filter((route) => !known.has(route));
-  if (added.length === 0 || isOvn(network)) return undefined;
+  if (added.length === 0 || !nicRoutesOnHost(network)) return undefined;
   const subnets = listed(restrictions, 'restricted.networks.subnets').flatMap((entry) =>
     entry.startsWith(`${network}:`) ? (parseCidr(entry.slice(network.length + 1)) ?? []) : [],
   );

@@ -1,5 +1,5 @@
 import type Database from 'better-sqlite3';
-import { networkTypeOf } from '../repositories/networks.repository.js';
+import { INCUS_NETWORK_TYPES } from '@incus/api/networks/network-types.js';
 
 const KEY = 'network.ovn.northbound_connection';
 /** A valid address at which no server listens. */
@@ -15,7 +15,7 @@ export interface ExportedOvn {
 export function ovnIn(database: Database.Database): ExportedOvn | undefined {
   const northbound = database.prepare('SELECT value FROM config WHERE key = ?').pluck().get(KEY) as string | undefined;
   const types = database.prepare('SELECT DISTINCT type FROM networks').pluck().all() as number[];
-  const hasNetworks = types.some((type) => networkTypeOf(type) === 'ovn');
+  const hasNetworks = types.includes(INCUS_NETWORK_TYPES.ovn.code);
   return hasNetworks && northbound !== DETACHED ? { northbound } : undefined;
 }
 

@@ -2,30 +2,17 @@ import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { findNetworkTypeFacts, MEMBER_NETWORK_KEYS, networkTypeOfCode } from '@incus/api/networks/network-types.js';
 import { networks, networksNodes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { memberConfigJson, parseConfig, replaceMemberConfig } from './config-rows.js';
-
-/** Numbers of network types in the `type` column, as Incus has them. */
-const TYPES = ['bridge', 'macvlan', 'sriov', 'ovn', 'physical'] as const;
-export type NetworkType = (typeof TYPES)[number];
 
 /** Numbers of states, of a network as a whole and of its part on one member. */
 const STATES = ['pending', 'created', 'errored'] as const;
 export type NetworkDbState = (typeof STATES)[number];
 
-/** Keys whose value differs from member to member. */
-export const MEMBER_NETWORK_KEYS: ReadonlySet<string> = new Set([
-  'bgp.ipv4.nexthop',
-  'bgp.ipv6.nexthop',
-  'bridge.external_interfaces',
-  'parent',
-]);
-
-/** Of the number in the `type` column. */
-export const networkTypeOf = (code: number): NetworkType => TYPES[code] ?? 'bridge';
-
-export const isNetworkType = (type: string): type is NetworkType => TYPES.some((known) => known === type);
+/** The name of the type with this number in the `type` column. */
+export const networkTypeOf = (code: number): string => networkTypeOfCode(code).name;
 
 /** A managed network as one member sees it. */
 export interface NetworkRecord {
@@ -33,7 +20,7 @@ export interface NetworkRecord {
   readonly project: string;
   readonly name: string;
   readonly description: string;
-  readonly type: NetworkType;
+  readonly type: string;
   readonly state: NetworkDbState;
   /** Of the whole network, with the member's own keys. */
   readonly config: ConfigMap;
@@ -118,12 +105,14 @@ export interface NewNetwork {
   readonly projectId: number;
   readonly name: string;
   readonly description: string;
-  readonly type: NetworkType;
+  readonly type: string;
   readonly config: ConfigMap;
 }
 
 /** Inserts a network that is known everywhere and still to be made on the member. @returns its key. */
 export async function insertNetwork(tx: Tx, member: string, network: NewNetwork): Promise<number> {
+  const facts = findNetworkTypeFacts(network.type);
+  invariant(facts !== undefined, 'a new network has a known type');
   requireRoomForNetwork(tx, network.projectId);
   const id = tx.nextId('networks');
   await tx.manager.insert(networks, {
@@ -131,7 +120,7 @@ export async function insertNetwork(tx: Tx, member: string, network: NewNetwork)
     project_id: network.projectId,
     name: network.name,
     description: network.description,
-    type: TYPES.indexOf(network.type),
+    type: facts.code,
     state: STATES.indexOf('created'),
   });
   const memberId = memberIdOf(tx, member);
@@ -241,7 +230,7 @@ export interface NicUser {
   readonly network: string;
   readonly parent: string;
   readonly vlan: string;
-  /** Comma list of access lists. */
+  /** Comma list of ACLs. */
   readonly acls: string;
 }
 
@@ -259,7 +248,7 @@ export const NIC = 1;
  */
 export const listNicUsers = (view: View): NicUser[] => nicUsers(view, () => '');
 
-/** Those of {@link listNicUsers} with access lists. */
+/** Those of {@link listNicUsers} with ACLs. */
 export const listNicsWithAcls = (view: View): NicUser[] =>
   nicUsers(view, (table, owner) => `AND d.id IN (SELECT ${owner} FROM ${table} WHERE key = 'security.acls' AND value <> '')`);
 

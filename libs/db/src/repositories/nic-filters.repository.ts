@@ -1,8 +1,9 @@
+import { networkTypeOfCode } from '@incus/api/networks/network-types.js';
 import type { View } from '../store/store.js';
-import { networkTypeOf, NIC } from './networks.repository.js';
+import { NIC } from './networks.repository.js';
 import { effectiveProject } from './projects.repository.js';
 
-/** Options of interfaces that a firewall carries out. */
+/** NIC options that a firewall enforces. */
 const KEYS = ['security.acls', 'security.mac_filtering', 'security.ipv4_filtering', 'security.ipv6_filtering'];
 
 const wanted = (table: string, owner: string): string =>
@@ -11,8 +12,8 @@ const networkOf = (table: string, owner: string): string =>
   `IFNULL((SELECT value FROM ${table} WHERE ${owner} = d.id AND key = 'network'), '') AS network`;
 
 /**
- * Instances of a member whose interfaces may need rules in its firewall, by their own devices or those of profiles. What is on an
- * OVN network does not: OVN has its rules.
+ * Lists a member's instances whose NICs, own or inherited, may need rules in its firewall. NICs on a network that enforces their
+ * rules itself do not count.
  */
 export function listFilteredInstances(view: View, nodeId: number): number[] {
   const nics = view.all<{ readonly id: number; readonly project: string; readonly network: string }>(
@@ -31,7 +32,9 @@ export function listFilteredInstances(view: View, nodeId: number): number[] {
   const networks = view.all<{ readonly project: string; readonly name: string; readonly type: number }>(
     'SELECT pr.name AS project, n.name, n.type FROM networks n JOIN projects pr ON pr.id = n.project_id',
   );
-  const overlays = new Set(networks.filter(({ type }) => networkTypeOf(type) === 'ovn').map(({ project, name }) => `${project}/${name}`));
+  const selfFiltering = new Set(
+    networks.filter(({ type }) => !networkTypeOfCode(type).nicFiltersOnHost).map(({ project, name }) => `${project}/${name}`),
+  );
   const owners = new Map([...new Set(nics.map(({ project }) => project))].map((name) => [name, effectiveProject(view, name, 'networks')]));
-  return [...new Set(nics.filter((nic) => !overlays.has(`${owners.get(nic.project) ?? ''}/${nic.network}`)).map(({ id }) => id))];
+  return [...new Set(nics.filter((nic) => !selfFiltering.has(`${owners.get(nic.project) ?? ''}/${nic.network}`)).map(({ id }) => id))];
 }

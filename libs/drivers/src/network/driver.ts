@@ -1,5 +1,6 @@
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
+import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import type { OvnAcl, OvnLoadBalancer, OvnPeer, OvnTransit, OvnUplink } from './ovn/ovn-network.js';
 
@@ -9,7 +10,7 @@ export interface NetworkSpec {
   readonly name: string;
   readonly config: Readonly<Record<string, string>>;
   /** The access lists that `security.acls` names, in its order. Default: none. */
-  readonly acls?: readonly AccessList[];
+  readonly acls?: readonly AclRules[];
   /** Addresses of this member whose traffic goes to instances. Default: none. */
   readonly forwards?: readonly AddressForward[];
   /** Of an OVN network, what it has with others. */
@@ -40,7 +41,7 @@ export interface AddressForward {
 }
 
 /** Rules of an access list, by where packets go as the instances see it. */
-export type AccessList = Readonly<Record<'ingress' | 'egress', readonly NetworkAclRule[]>>;
+export type AclRules = Readonly<Record<'ingress' | 'egress', readonly NetworkAclRule[]>>;
 
 /** A NIC's place on a managed network, for static leases and names. */
 export interface NicReservation {
@@ -116,9 +117,14 @@ export interface NetworkDriver {
    * As {@link applyRules}, when nothing but access lists of {@link OverlaySpec} has changed.
    * @returns Whether the network is there; if not, all of it has to be made.
    */
-  applyAccessLists?(network: NetworkSpec): Promise<boolean>;
+  applyAcls?(network: NetworkSpec): Promise<boolean>;
   /** Removes everything from the host: interface, processes, firewall rules, files. Safe to repeat. */
   remove(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
+  /**
+   * Cleans up after a network that has a directory on this host but no row in the database. Its type is unknown, so every driver is
+   * asked: do nothing if the directory is another type's.
+   */
+  removeLeftovers?(name: string): Promise<void>;
   /** Stops what runs on the host but keeps leases. */
   stop(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
   /**
@@ -126,10 +132,23 @@ export interface NetworkDriver {
    * @throws Fault when the new name is an interface's already.
    */
   rename(network: Pick<NetworkSpec, 'id' | 'name'>, newName: string): Promise<void>;
+  /** With `appliesAfterCommit`: checks a NIC that is about to be committed, and changes nothing. @throws Fault if it would not fit */
+  admit?(network: NetworkSpec, nic: NicReservation): Promise<void>;
   /** Sets a NIC's static lease and name, live. @returns its addresses, with those picked for `pin`. */
   reserve(network: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses>;
   /** The NIC is gone for good: forgets its static lease, and ends the leases it holds where `hwaddr` or `dnsName` tell them, unless they are to stay. */
   release(network: NetworkSpec, nic: NicRelease): Promise<void>;
   leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]>;
   state(network: Pick<NetworkSpec, 'id' | 'name' | 'config'>): Promise<NetworkState>;
+  /** With `loadBalancers`: the results of the latest health checks of a load balancer's backends. */
+  backendHealth?(balancer: OvnLoadBalancer): Promise<NetworkLoadBalancerState['backend_health']>;
+  /** With `peering`: the transit switches that connect its networks to other deployments. */
+  readonly transits?: TransitSwitches;
+}
+
+export interface TransitSwitches {
+  /** Reserves a network's port and addresses on a transit switch. @throws Fault */
+  join(network: number, transit: OvnTransit): Promise<unknown>;
+  /** Frees what {@link join} reserved. @throws Fault */
+  leave(transit: OvnTransit): Promise<void>;
 }

@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
+import { findNetworkType } from '@incus/drivers/network/registry.js';
 import type { StorageDrivers } from '../../storage/storage-drivers.js';
 import type { Paths } from '../../config/settings.js';
 import type { Examination } from '../../member/joining-messages.js';
@@ -82,7 +83,7 @@ function differenceTo(own: OwnParts, { entity, name, key, value }: ClusterMember
   return [`${what} ${name} already exists on this server with ${key}=${present}: leave ${key} empty`];
 }
 
-/** A bridge needs its name to be free. Other networks need their parent interface. */
+/** A network with an interface of its own needs that name to be free. A network with a parent needs the parent to exist. */
 function interfaceProblems(
   name: string,
   type: string,
@@ -90,7 +91,7 @@ function interfaceProblems(
   given: readonly ClusterMemberConfigKey[],
 ): string[] {
   const isThere = (device: string): boolean => existsSync(`/sys/class/net/${device}`);
-  if (type === 'bridge')
+  if (findNetworkType(type)?.capabilities.hostInterface === 'own')
     return isThere(name)
       ? [`This server already has an interface ${name}, and the cluster has a network with that name: rename the interface`]
       : [];

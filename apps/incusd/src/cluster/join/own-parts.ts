@@ -1,7 +1,8 @@
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
-import { listNetworks, MEMBER_NETWORK_KEYS, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { listStoragePools, MEMBER_POOL_KEYS, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 
 /** Pools and networks that the server has already: they stay as they are. */
 export class OwnParts {

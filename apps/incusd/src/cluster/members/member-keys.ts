@@ -1,8 +1,9 @@
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { listNetworks, MEMBER_NETWORK_KEYS } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listStoragePools, MEMBER_POOL_KEYS } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 
 /** The member-specific keys of pools and networks, for which a joining server is asked. */
 export function memberKeysOf(view: View, member: { readonly id: number; readonly name: string }): ClusterMemberConfigKey[] {

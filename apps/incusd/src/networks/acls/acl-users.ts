@@ -3,6 +3,7 @@ import { listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/n
 import { listNicsWithAcls, listNetworks, type NetworkRecord, type NicUser } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT, link } from '../../access/caller.js';
 
 /** Who uses which access list, read once for any number of them. */
@@ -44,11 +45,11 @@ export class AclUsers {
     return this.networksWith(acl.project, acl.name).length > 0 || this.nicsWith(acl).length > 0;
   }
 
-  /** Whether what it says reaches a bridge's firewall, which knows fewer words than OVN. */
-  isOnBridge(acl: Pick<NetworkAclRecord, 'project' | 'name'>): boolean {
-    const isOvn = (nic: NicUser): boolean =>
-      this.networks.some(({ project, name, type }) => type === 'ovn' && project === acl.project && name === nic.network);
-    return this.networksWith(acl.project, acl.name).some(({ type }) => type !== 'ovn') || this.nicsWith(acl).some((nic) => !isOvn(nic));
+  /** Whether it applies to a network or NIC that supports only addresses as subjects of rules. */
+  isLimitedToAddresses(acl: Pick<NetworkAclRecord, 'project' | 'name'>): boolean {
+    const takesNames = (network: NetworkRecord | undefined): boolean => network !== undefined && capabilitiesOf(network).namedAclSubjects;
+    const networkOf = (nic: NicUser) => this.networks.find(({ project, name }) => project === acl.project && name === nic.network);
+    return !this.networksWith(acl.project, acl.name).every(takesNames) || !this.nicsWith(acl).map(networkOf).every(takesNames);
   }
 
   private nicsWith({ project, name }: Pick<NetworkAclRecord, 'project' | 'name'>): readonly NicUser[] {

@@ -32,7 +32,7 @@ import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { checkedAcl } from './acl-checks.js';
 import { InstanceAcls } from './instance-acls.port.js';
 import { aclsNamedBy, AclUsers } from './acl-users.js';
-import { requireForBridge } from '../rules/named-acls.js';
+import { requireAddressSubjects } from '../rules/named-acls.js';
 import { isPeerSubject, peerSubjects } from '../rules/peer-subjects.js';
 
 /** Other members have this long to read their logs. */
@@ -87,7 +87,7 @@ export class NetworkAclsService {
       const acl = this.acl(tx, caller, name);
       const users = this.users(tx);
       const content = checkedAcl(change(render(acl, [])), knownIn(tx, acl.project), acl);
-      if (users.isOnBridge(acl)) requireForBridge(content);
+      if (users.isLimitedToAddresses(acl)) requireAddressSubjects(content);
       await updateNetworkAcl(tx, acl.id, content);
       tx.emit(aclEvent(caller, 'network-acl-updated', acl.project, name));
       return users.isEnforced(acl);

@@ -5,6 +5,7 @@ import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { devicesOn } from '../core/network-devices.js';
@@ -38,7 +39,7 @@ export class BgpPrefixes {
       if (isEvacuated(view, this.member())) return [];
       const networks = listNetworks(view, this.member(), undefined).filter((network) => this.isReachable(network));
       // As in Incus, the subnets of a bridge without peers are private. Forwards and external routes are public by their nature.
-      const isPublic = (network: NetworkRecord): boolean => network.type === 'ovn' || peersOf(network).length > 0;
+      const isPublic = (network: NetworkRecord): boolean => capabilitiesOf(network).routedBy === 'uplink' || peersOf(network).length > 0;
       return [
         ...networks.flatMap((network) => [...(isPublic(network) ? subnets(network) : []), ...this.forwards(view, network)]),
         ...this.routes(view, networks),
@@ -49,7 +50,8 @@ export class BgpPrefixes {
   /** A bridge is reached through this member, an OVN network through its uplink. */
   private isReachable({ id, type, state, config }: NetworkRecord): boolean {
     if (state !== 'created') return false;
-    return type === 'bridge' ? this.here.find(id) !== undefined : type === 'ovn' && config['network'] !== 'none';
+    const { routedBy } = capabilitiesOf({ type });
+    return routedBy === 'host' ? this.here.find(id) !== undefined : routedBy === 'uplink' && config['network'] !== 'none';
   }
 
   private forwards(view: View, { id, config }: NetworkRecord): BgpPrefix[] {

@@ -14,9 +14,10 @@ import type { NetworkRecord } from '@incus/db/repositories/networks.repository.j
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { checkForwardAddresses, forwardSize, planForward } from '@incus/drivers/network/firewall/forward-rules.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
+import type { ForwardCapabilities } from '@incus/drivers/network/network-type.js';
 import type { AddressForward } from '@incus/drivers/network/driver.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -74,14 +75,18 @@ export class NetworkForwardsService {
         requireFewPorts(tx, network, post);
         const content = normal(post);
         checkForward(network, { listenAddress: address, ...content });
-        if (network.type === 'ovn') requireOutside(tx, network, listen, 'Forward');
+        if (capabilitiesOf(network).routedBy === 'uplink') requireOutside(tx, network, listen, 'Forward');
         else if (isTaken(tx, this.member(), network, listen))
           throw invalid(
             `Forward listen address ${quote(`${address}/${listen.family === 4 ? 32 : 128}`)} overlaps with another network or NIC`,
           );
         await insertNetworkForward(
           tx,
-          { networkId: network.id, nodeId: network.type === 'ovn' ? null : this.thisMember.id, listenAddress: address },
+          {
+            networkId: network.id,
+            nodeId: requireForwards(network).scope === 'cluster' ? null : this.thisMember.id,
+            listenAddress: address,
+          },
           content,
         );
         tx.emit(forwardEvent(caller, 'network-forward-created', network, address));
@@ -113,7 +118,7 @@ export class NetworkForwardsService {
   private deleteRow(caller: Caller, name: string, address: string): Promise<void> {
     return this.store.transaction(async (tx) => {
       const network = this.network(tx, caller, name);
-      if (network.type === 'ovn') requireUnusedForward(tx, network, address);
+      if (capabilitiesOf(network).routedBy === 'uplink') requireUnusedForward(tx, network, address);
       await deleteNetworkForward(tx, this.here(tx, network, address).id);
       tx.emit(forwardEvent(caller, 'network-forward-deleted', network, address));
     });
@@ -132,9 +137,16 @@ export class NetworkForwardsService {
 
   private network(view: View, caller: Caller, name: string): NetworkRecord {
     const network = loadNetwork(view, this.member(), caller, name);
-    if (isParentNetworkType(network.type)) throw invalid(`Network driver ${quote(network.type)} does not support forwards`);
+    requireForwards(network);
     return network;
   }
+}
+
+/** @throws Fault `invalid` for a type without forwards */
+function requireForwards({ type }: Pick<NetworkRecord, 'type'>): ForwardCapabilities {
+  const { forwards } = capabilitiesOf({ type });
+  if (forwards === undefined) throw invalid(`Network driver ${quote(type)} does not support forwards`);
+  return forwards;
 }
 
 const entriesOf = ({ ports }: Pick<AddressForward, 'ports'>): number =>
@@ -145,7 +157,7 @@ function requireFewPorts(view: View, network: NetworkRecord, put: NetworkForward
   requireShortLists([put.config], [former?.config ?? {}]);
   requireAtMost('port ranges in a forward', entriesOf(put), LIST_LIMITS.portEntries, () => (former ? entriesOf(former) : 0));
   const sum = (forwards: readonly Pick<AddressForward, 'ports'>[]): number =>
-    forwards.reduce((total, forward) => total + forwardSize(forward, network.type), 0);
+    forwards.reduce((total, forward) => total + forwardSize(forward, requireForwards(network)), 0);
   const stored = listNetworkForwards(view, network.id);
   const wanted = [...stored.filter(({ id }) => id !== former?.id), put];
   requireAtMost("port rules in the network's forwards", sum(wanted), LIST_LIMITS.singlePorts, () => sum(stored));
@@ -155,7 +167,8 @@ function requireFewPorts(view: View, network: NetworkRecord, put: NetworkForward
 function checkForward({ type, config }: NetworkRecord, forward: AddressForward, former?: NetworkForwardRecord): void {
   planForward(config, forward);
   checkForwardAddresses(config, forward, former);
-  if (type !== 'bridge' && forward.ports.some(({ snat }) => snat === true)) throw invalid('SNAT can only be used with bridge networks');
+  if (!requireForwards({ type }).snat && forward.ports.some(({ snat }) => snat === true))
+    throw invalid('SNAT can only be used with bridge networks');
 }
 
 const forwardEvent = (caller: Caller, action: string, network: NetworkRecord, address: string): AnnouncedEvent =>

@@ -4,8 +4,8 @@ import type { NetworkAllocations } from '@incus/api/networks/network.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type Caller, link } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -35,16 +35,16 @@ export class NetworkAllocationsService {
   }
 
   private async of(caller: Caller, network: NetworkRecord): Promise<NetworkAllocations[]> {
-    const { project, name, type, config } = network;
+    const { project, name, config } = network;
     const isNatted = (address: string): boolean => isTrue(config[address.includes(':') ? 'ipv6.nat' : 'ipv4.nat']);
     const host = (address: string): string => `${address}/${address.includes(':') ? 128 : 32}`;
-    const isParent = isParentNetworkType(type);
+    const isExternal = capabilitiesOf(network).routedBy === 'external';
     const own = ['ipv4', 'ipv6']
-      .map((family) => config[`${family}.${isParent ? 'gateway' : 'address'}`] ?? '')
+      .map((family) => config[`${family}.${isExternal ? 'gateway' : 'address'}`] ?? '')
       .filter((address) => address.includes('/'));
     // Of the instances in the network's own project, as in the contract, unless they are not for the caller.
     const tenant = sees(caller, 'instance', project, '') ? project : caller.project;
-    const leases = isParent ? [] : await this.leases.list({ ...caller, project: tenant }, name);
+    const leases = isExternal ? [] : await this.leases.list({ ...caller, project: tenant }, name);
     const listeners = this.store.readNow((view) => [
       ...listNetworkForwards(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'forward' })),
       ...listLoadBalancers(view, network.id).map(({ listenAddress }) => ({ listenAddress, kind: 'load-balancer' })),

@@ -3,6 +3,7 @@ import { pathEscape } from '@incus/api/values/go-url.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -54,7 +55,7 @@ export class NetworkLeases {
 
   /** Addresses that OVN networks have on their uplink. */
   private routersOn(uplink: NetworkRecord): NetworkLease[] {
-    if (uplink.type === 'ovn') return [];
+    if (!capabilitiesOf(uplink).canBeUplink) return [];
     return this.store
       .readNow((view) => listNetworks(view, this.member(), undefined))
       .filter(({ config }) => config['network'] === uplink.name)

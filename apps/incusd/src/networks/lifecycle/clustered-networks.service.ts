@@ -9,37 +9,24 @@ import {
   deleteNetwork,
   findNetwork,
   insertNetwork,
-  MEMBER_NETWORK_KEYS,
-  type NetworkRecord,
-  type NetworkType,
   networkSubnets,
   setNetworkState,
   updateNetwork,
 } from '@incus/db/repositories/networks.repository.js';
 import { getNode, listNodes } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
-import type { AnnouncedEvent, Store, Tx, View } from '@incus/db/store/store.js';
-import type { NetworkDriver } from '@incus/drivers/network/driver.js';
-import type { Caller } from '../../access/caller.js';
-import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
+import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
+import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { namedAcls } from '../rules/named-acls.js';
 import { requireFreeParent } from './parent-use.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
-import { requireZones } from '../zones/zones-of-network.js';
+import { requireReferences } from './network-config-checks.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
-
-/** A network that is to be made, its driver and where it belongs. */
-export interface NewClusteredNetwork {
-  readonly driver: NetworkDriver;
-  readonly type: NetworkType;
-  readonly project: string;
-  readonly post: NetworksPost;
-  /** Announces the first step. */
-  readonly event: AnnouncedEvent;
-}
+import { withoutEmpty } from '../core/network-config.js';
+import type { NewNetworkRequest } from './new-network-request.js';
 
 /**
  * Creation of networks that several members have: each member's share first (`target`), then the network as a whole; or,
@@ -65,7 +52,7 @@ export class ClusteredNetworks {
   }
 
   /** One member's share. @throws Fault */
-  async define(target: string, { driver, type, project, post, event }: NewClusteredNetwork): Promise<void> {
+  async define(target: string, { driver, type, project, post, event }: NewNetworkRequest): Promise<void> {
     if (!this.thisMember.isClustered) throw notFound('Cluster member not found');
     if (Object.keys(post.x_member_config ?? {}).length > 0) throw invalid('x_member_config cannot be used with target');
     for (const key of Object.keys(post.config))
@@ -80,7 +67,7 @@ export class ClusteredNetworks {
   }
 
   /** @throws Fault `internal`, as in the contract. What was defined before stays, to be tried again; all else is undone. */
-  async create(wanted: NewClusteredNetwork): Promise<void> {
+  async create(wanted: NewNetworkRequest): Promise<void> {
     const { driver, post, project, event } = wanted;
     for (const key of Object.keys(post.config))
       if (MEMBER_NETWORK_KEYS.has(key)) throw new Fault('internal', `Config key ${quote(key)} is cluster member specific`);
@@ -109,12 +96,6 @@ export class ClusteredNetworks {
     });
   }
 
-  /** Waits until the online members have applied a change. @throws Fault `internal` when one could not */
-  confirm(caller: Caller, change: Pick<Rollout, 'baseRevision' | 'isRemoval'>): Promise<void> {
-    // This member has applied the network itself, but not yet the networks that use it as uplink or peer.
-    return this.peers.confirm(caller, { kind: 'network', here: this.reconciler.reconcile(), ...change });
-  }
-
   /** Whoever made its part removes it. */
   private async undo(id: number): Promise<void> {
     await this.store.transaction((tx) => deleteNetwork(tx, id));
@@ -125,11 +106,10 @@ export class ClusteredNetworks {
   /** Nothing may use it before all have it: so it is marked until then. */
   private async want(
     tx: Tx,
-    { type, project, post }: NewClusteredNetwork,
+    { type, project, post }: NewNetworkRequest,
     config: ConfigMap,
   ): Promise<{ readonly id: number; readonly isNew: boolean }> {
-    namedAcls(tx, project, config['security.acls'], type);
-    requireZones(tx, config);
+    requireReferences(tx, { project, type, config });
     const me = this.thisMember.name;
     const members = membersOf(tx).map((member) => member.name);
     const configs: MemberConfigs = post.x_member_config ?? {};
@@ -168,24 +148,3 @@ export class ClusteredNetworks {
 }
 
 const membersOf = (view: View) => listNodes(view).filter((node) => node.state !== 'pending');
-
-const withoutEmpty = (config: ConfigMap): ConfigMap => Object.fromEntries(Object.entries(config).filter(([, value]) => value !== ''));
-
-/** Those that all members share. */
-export const sharedNetworkKeys = (config: ConfigMap): ConfigMap =>
-  Object.fromEntries(Object.entries(config).filter(([key]) => !MEMBER_NETWORK_KEYS.has(key)));
-
-/**
- * Whoever changes the one part of a network in a cluster, shared keys or those of a member (`target`), keeps the other.
- * @throws Fault `invalid` for keys that are not to be changed that way.
- */
-export function keptNetworkConfig(current: NetworkRecord, asked: ConfigMap, target: string): ConfigMap {
-  for (const [key, value] of Object.entries(asked)) {
-    const isMembers = MEMBER_NETWORK_KEYS.has(key);
-    if (target === '' && isMembers) throw invalid(`Config key ${quote(key)} is cluster member specific`);
-    if (target !== '' && !isMembers && current.config[key] !== value)
-      throw invalid(`Config key ${quote(key)} may not be used as member-specific key`);
-  }
-  const others = Object.entries(current.config).filter(([key]) => MEMBER_NETWORK_KEYS.has(key) === (target === ''));
-  return { ...Object.fromEntries(others), ...asked };
-}

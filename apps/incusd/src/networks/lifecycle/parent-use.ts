@@ -4,18 +4,20 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
 /** Whether two networks would be in each other's way: a network without a VLAN takes the whole interface. */
 const sharesInterface = (a: ConfigMap, b: ConfigMap): boolean =>
   a['parent'] === b['parent'] && (!a['vlan'] || !b['vlan'] || a['vlan'] === b['vlan']);
 
-/** A physical network has its interface on a member for itself, unless that is a bridge on this server. @throws Fault `invalid` */
+/** Checks that no other network uses an exclusive parent on a member. A parent that is a bridge here may be shared. @throws Fault `invalid` */
 export function requireFreeParent(
   view: View,
   member: string,
   { project, name, type, config }: Omit<NetworkRecord, 'id' | 'state' | 'members' | 'description'>,
 ): void {
-  if (type !== 'physical' || config['parent'] === 'none' || existsSync(`/sys/class/net/${config['parent']}/bridge`)) return;
+  if (!capabilitiesOf({ type }).exclusiveParent || config['parent'] === 'none' || existsSync(`/sys/class/net/${config['parent']}/bridge`))
+    return;
   const others = listNetworks(view, member, undefined).filter((other) => other.project !== project || other.name !== name);
   if (others.some((other) => other.members.some((one) => one.name === member) && sharesInterface(other.config, config)))
     throw invalid(`Parent interface ${quote(config['parent'] ?? '')} in use by another network`);

@@ -1,6 +1,7 @@
 import { sorted } from '@incus/api/values/etag.js';
 import type { Network } from '@incus/api/networks/network.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { sharedNetworkKeys } from '../core/network-config.js';
 
 /** What the ETag of a network covers, in the contract's order. */
 export const networkEtag = (network: Network): unknown => [
@@ -11,7 +12,7 @@ export const networkEtag = (network: Network): unknown => [
   sorted(network.config),
 ];
 
-export const NETWORK_STATUS = { pending: 'Pending', created: 'Created', errored: 'Errored' } as const;
+const NETWORK_STATUS = { pending: 'Pending', created: 'Created', errored: 'Errored' } as const;
 
 /** A managed network as the contract shows it. @param available False: it could not be brought up on this member. */
 export function renderNetwork(
@@ -31,6 +32,13 @@ export function renderNetwork(
     project: network.project,
   };
 }
+
+/** In a cluster, a network is shown as a whole, without member-specific keys, unless the request targets a member. */
+export const asWhole = (network: NetworkRecord, shown: Network): Network => ({
+  ...shown,
+  config: sharedNetworkKeys(shown.config),
+  status: NETWORK_STATUS[network.state],
+});
 
 /** An interface of the host that is no managed network. */
 export const renderInterface = (name: string, type: string, usedBy: readonly string[]): Network => ({

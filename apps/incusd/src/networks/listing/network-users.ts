@@ -1,8 +1,9 @@
 import { listNetworkPeers } from '@incus/db/repositories/network-peers.repository.js';
-import { listNicUsers, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, listNicUsers, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { sees, seesInherited } from '../../access/rights.js';
 
@@ -54,10 +55,23 @@ export class NetworkUsers {
     }
   }
 
-  /** URLs of networks, profiles and instances. @param type An ovn network is used by its name only, others also through their interface. */
-  of(project: string, network: string, type: string): string[] {
-    return [...((type === 'ovn' ? this.byNetwork : this.byInterface).get(key(project, network)) ?? [])];
+  /** The URLs of the networks, profiles and instances that use a managed network. */
+  of({ project, name, type }: Pick<NetworkRecord, 'project' | 'name' | 'type'>): string[] {
+    const index = capabilitiesOf({ type }).hostInterface === 'none' ? this.byNetwork : this.byInterface;
+    return [...(index.get(key(project, name)) ?? [])];
   }
+
+  /** As {@link of}, for an unmanaged interface of the host. */
+  ofInterface(name: string): string[] {
+    return [...(this.byInterface.get(key(DEFAULT_PROJECT, name)) ?? [])];
+  }
+}
+
+/** Whether anything keeps a network from being renamed or deleted. @param member Whose member-specific keys count. */
+export function isNetworkUsed(view: View, member: string, network: NetworkRecord): boolean {
+  // Other deployments know the network's port on a transit switch by the network's name.
+  const hasRemotePeer = listNetworkPeers(view, network.id).some(({ targetIntegration }) => targetIntegration !== '');
+  return hasRemotePeer || new NetworkUsers(view, listNetworks(view, member, undefined)).of(network).length > 0;
 }
 
 /** Neither name can contain a slash. */

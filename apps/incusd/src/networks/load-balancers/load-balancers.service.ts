@@ -18,9 +18,9 @@ import {
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
-import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { balancerSize, checkBalancer } from '@incus/drivers/network/ovn/balancer-rules.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
@@ -60,9 +60,11 @@ export class LoadBalancersService {
 
   /** Whether the instances behind it answer, as far as they are checked. */
   async state(caller: Caller, name: string, address: string): Promise<NetworkLoadBalancerState> {
-    const balancer = await this.store.read((view) => find(view, this.network(view, caller, name), address));
-    const driver = this.drivers.get('ovn');
-    return { backend_health: driver instanceof OvnDriver ? await driver.backendHealth(balancer) : {} };
+    const { type, balancer } = await this.store.read((view) => {
+      const network = this.network(view, caller, name);
+      return { type: network.type, balancer: find(view, network, address) };
+    });
+    return { backend_health: (await this.drivers.get(type)?.backendHealth?.(balancer)) ?? {} };
   }
 
   /** @returns The address in its canonical form, and the project of its network. */
@@ -129,10 +131,10 @@ export class LoadBalancersService {
     });
   }
 
-  /** @throws Fault `invalid` for networks of other types */
+  /** @throws Fault `invalid` for a type without load balancers */
   private network(view: View, caller: Caller, name: string): NetworkRecord {
     const network = loadNetwork(view, this.member(), caller, name);
-    if (network.type !== 'ovn') throw invalid(`Network driver ${quote(network.type)} does not support load balancers`);
+    if (!capabilitiesOf(network).loadBalancers) throw invalid(`Network driver ${quote(network.type)} does not support load balancers`);
     return network;
   }
 }

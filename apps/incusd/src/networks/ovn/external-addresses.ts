@@ -21,7 +21,7 @@ import {
 import { overlapTest, type Range } from '@incus/base/range-overlap.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { devicesOn } from '../core/network-devices.js';
-import { routedCheck } from './uplink-choice.js';
+import { hasUplink, routedCheck } from './uplink-choice.js';
 
 /** Addresses on an uplink that lead to one network. */
 interface Claim {
@@ -81,7 +81,7 @@ export function requireExternalOfNic(view: View, own: NicName, nic: ConfigMap, f
   if (routes.length + addresses.length === 0) return;
   const name = nic['network'] ?? '';
   const network = findNetwork(view, ANY_MEMBER, effectiveProject(view, own.project, 'networks'), name);
-  if (network?.type !== 'ovn') return;
+  if (network === undefined || !hasUplink(network)) return;
   if (network.config['network'] === 'none') throw invalid('Isolated OVN network cannot use external routes or addresses');
   const unknown = addresses.find(
     (address) => !listNetworkForwards(view, network.id).some(({ listenAddress }) => listenAddress === address),
@@ -160,7 +160,7 @@ const claimsOf = ({ id, config }: NetworkRecord): Claim[] =>
 /** Of all OVN networks on an uplink, and the uplink's own forwards. */
 function claimsOn(view: View, uplink: NetworkRecord): Claim[] {
   const networks = listNetworks(view, ANY_MEMBER, undefined).filter(
-    ({ type, config }) => type === 'ovn' && config['network'] === uplink.name,
+    (network) => hasUplink(network) && network.config['network'] === uplink.name,
   );
   const ids = new Set([uplink, ...networks].map(({ id }) => id));
   const listeners = [...listNetworkForwards(view), ...listLoadBalancers(view)].filter(({ networkId }) => ids.has(networkId));

@@ -10,7 +10,7 @@ import { requireKnownPeers } from '../rules/peer-subjects.js';
 import { macPatternOf } from '../core/mac-patterns.js';
 import { requireExternalSubnets } from './external-addresses.js';
 import { requireTargets } from './target-subnets.js';
-import { withUplink } from './uplink-choice.js';
+import { hasUplink, withUplink } from './uplink-choice.js';
 
 /** What OVN networks need of others: an uplink, an address on it, and subnets that it leads to them. */
 @Injectable()
@@ -23,14 +23,14 @@ export class OverlayNetworks {
   /** Completes the configuration of a network that was just written. Others stay as they are. @throws Fault `invalid` */
   async settle(tx: Tx, id: number): Promise<void> {
     const network = findNetworkById(tx, this.member(), id);
-    if (network?.type !== 'ovn') return;
+    if (network === undefined || !hasUplink(network)) return;
     requireKnownPeers(tx, network.project, network.config['security.acls'], undefined);
     await updateNetwork(tx, this.member(), id, { description: network.description, config: this.settled(tx, network) });
   }
 
   /** The configuration as it is to be stored. @throws Fault `invalid` */
   settled(view: View, network: NetworkRecord): ConfigMap {
-    if (network.type !== 'ovn') return network.config;
+    if (!hasUplink(network)) return network.config;
     requireTargets(view, network);
     const stored = findNetworkById(view, this.member(), network.id)?.config;
     requireKnownPeers(view, network.project, network.config['security.acls'], stored?.['security.acls']);

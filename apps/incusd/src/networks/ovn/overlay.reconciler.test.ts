@@ -9,8 +9,9 @@ function started() {
   const settings = { onForeignChange: (): void => undefined };
   const turns: ((failures: unknown[]) => void)[] = [];
   const take = (work: () => Promise<unknown>) => work().then(() => new Promise((resolve) => turns.push(resolve)));
-  const store = { watch: () => () => undefined, readNow: () => [] };
-  const parts = [store, new Map(), () => 'none', settings, { take }, {}, { isAtRest: true }, {}, {}, {}, { error: () => undefined }];
+  const store = { watch: () => () => undefined };
+  const repair = { hasNetworks: () => false, run: () => Promise.resolve([]) };
+  const parts = [store, settings, { take }, repair, {}, { error: () => undefined }];
   new OverlayReconciler(...(parts as unknown as ConstructorParameters<typeof OverlayReconciler>)).start();
   const changeAndWait = async (): Promise<void> => {
     settings.onForeignChange();

@@ -1,33 +1,21 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { quote } from '@incus/api/values/go-text.js';
-import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { Log } from '../../log.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
-import { NetworkAvailability } from '../state/network-availability.js';
-import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
-import { NetworkMaker } from '../reconcile/network-maker.js';
 import { NetworkTurns } from '../state/network-turns.js';
 import { NetworksHere } from '../state/networks-here.js';
-import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
-import { PartialFailures } from '../state/partial-failures.js';
+import { isOvnNetwork, OverlayRepair } from './overlay-repair.js';
 import { OvnSettings } from './ovn-settings.js';
 
-/** Changes of others come in groups, and what other members do is followed by their change of our database. */
+/** Changes in OVN come in bursts, and another member's change there arrives before its commit to the cluster's database. */
 const SETTLE_MS = 1_000;
-/** After each failure, such as an OVN that is not there, the pause doubles up to this. */
+/** The back-off doubles after each failure, such as an unreachable OVN, up to this limit. */
 const RETRY_MAX_MS = 10_000;
-/** A steady stream of changes puts a comparison off for no longer than this. */
+/** A steady stream of changes delays a comparison by at most this long. */
 const DELAY_MAX_MS = 10_000;
 
-/**
- * Keeps OVN's database as ours has it: what others change there is changed back, a lost database is filled again, and networks
- * that a crash left behind are removed.
- */
+/** Decides when {@link OverlayRepair} runs: at the start, after changes in OVN or of NICs, and again after a failure. */
 @Injectable()
 export class OverlayReconciler {
   private timer: NodeJS.Timeout | undefined;
@@ -43,40 +31,30 @@ export class OverlayReconciler {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @NetworkDriversOf private readonly drivers: NetworkDrivers,
-    @MemberNameOf private readonly member: MemberName,
     @Inject(OvnSettings) private readonly settings: OvnSettings,
     @Inject(NetworkTurns) private readonly turns: NetworkTurns,
-    @Inject(NetworkMaker) private readonly maker: NetworkMaker,
-    @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
-    @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
+    @Inject(OverlayRepair) private readonly repair: OverlayRepair,
     @Inject(NetworksHere) private readonly here: NetworksHere,
-    @Inject(PartialFailures) private readonly partial: PartialFailures,
     @Log private readonly log: Log,
   ) {}
 
   start(): void {
-    this.settings.onForeignChange = () => this.lookIn(SETTLE_MS);
+    this.settings.onForeignChange = () => this.schedule(SETTLE_MS);
     // Writes the ports of NICs that no request wrote, such as those of recovered instances or of an offline member's instances.
     this.unwatch = this.store.watch(({ changes }) => {
-      if (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.here.all.some(isOverlay)) this.lookIn(SETTLE_MS);
+      if (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.here.all.some(isOvnNetwork)) this.schedule(SETTLE_MS);
     });
-    if (this.store.readNow((view) => listNetworks(view, this.member(), undefined)).some(isOverlay)) this.lookIn(0);
+    if (this.repair.hasNetworks()) this.schedule(0);
   }
 
   stop(): void {
     this.isStopped = true;
     this.unwatch?.();
     clearTimeout(this.timer);
-    this.driver?.close();
+    this.repair.close();
   }
 
-  private get driver(): OvnDriver | undefined {
-    const driver = this.drivers.get('ovn');
-    return driver instanceof OvnDriver ? driver : undefined;
-  }
-
-  private lookIn(delayMs: number): void {
+  private schedule(delayMs: number): void {
     this.isDirty = true;
     if (this.isStopped || this.isBusy) return;
     clearTimeout(this.timer);
@@ -88,39 +66,16 @@ export class OverlayReconciler {
   private async compare(): Promise<void> {
     this.dueMs = undefined;
     this.isBusy = true;
-    const failures = await this.turns.take(() => this.repair()).catch((error: unknown) => [error]);
+    const failures = await this.turns.take(() => this.repairNow()).catch((error: unknown) => [error]);
     this.isBusy = false;
     for (const error of failures) this.log.error({ err: error }, 'could not compare networks with OVN; retrying');
-    if (failures.length > 0) this.lookIn(this.retryMs);
-    else if (this.isDirty) this.lookIn(SETTLE_MS);
+    if (failures.length > 0) this.schedule(this.retryMs);
+    else if (this.isDirty) this.schedule(SETTLE_MS);
     this.retryMs = failures.length > 0 ? Math.min(2 * this.retryMs, RETRY_MAX_MS) : SETTLE_MS;
   }
 
-  /** @returns Failures of single networks, which do not stop the others. @throws Fault if OVN or the database does not answer */
-  private async repair(): Promise<unknown[]> {
+  private async repairNow(): Promise<readonly unknown[]> {
     this.isDirty = false;
-    const { driver } = this;
-    if (this.networks.isAtRest || driver === undefined) return [];
-    const read = async (): Promise<NetworkRecord[]> =>
-      (await this.store.read((view) => listNetworks(view, this.member(), undefined))).filter(isOverlay);
-    const { removed, failures } = await driver.sweep(async () => (await read()).map(({ id }) => id));
-    for (const id of removed) this.log.info({ network: id }, 'removed leftovers of a network from OVN');
-    for (const network of (await read()).filter((one) => isHere(one, this.member()))) {
-      try {
-        await this.maker.make(network);
-        const reasons = this.partial.of(network).map(({ reason }) => reason);
-        if (reasons.length > 0) throw new Fault('internal', reasons.join('; '));
-        this.availability.setAvailable(network.id);
-      } catch (error) {
-        this.availability.setUnavailable(network.id, messageOf(error));
-        failures.push(faultFrom(`Network ${quote(network.name)} of project ${quote(network.project)}`, error));
-      }
-    }
-    return failures;
+    return this.repair.run((id) => this.log.info({ network: id }, 'removed leftovers of a network from OVN'));
   }
 }
-
-const isOverlay = ({ type }: NetworkRecord): boolean => type === 'ovn';
-
-const isHere = ({ members }: NetworkRecord, member: string): boolean =>
-  members.some(({ name, state }) => name === member && state === 'created');

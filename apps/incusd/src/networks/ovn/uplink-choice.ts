@@ -18,7 +18,11 @@ import {
 } from '@incus/drivers/network/addresses/ip-address.js';
 import { parseRange } from '@incus/drivers/network/config/network-rules.js';
 import { uplinkGateway } from '@incus/drivers/network/ovn/ovn-addresses.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
+
+/** Whether a network has a router of its own on an uplink. */
+export const hasUplink = (network: Pick<NetworkRecord, 'type'>): boolean => capabilitiesOf(network).routedBy === 'uplink';
 
 const addressKey = (family: IpFamily): string => `volatile.network.ipv${family}.address`;
 
@@ -38,7 +42,7 @@ export function withUplink(view: View, member: string, network: NetworkRecord, o
   const name = chosenUplink(view, member, project, config['network'] ?? '');
   const uplink = getNetwork(view, member, DEFAULT_PROJECT, name);
   const others = listNetworks(view, member, undefined).filter(
-    (one) => one.type === 'ovn' && one.id !== network.id && one.config['network'] === name,
+    (one) => hasUplink(one) && one.id !== network.id && one.config['network'] === name,
   );
   const families = ([4, 6] as const).filter((family) => uplinkGateway(uplink.config, family) !== undefined);
   if (families.length === 0)
@@ -52,7 +56,7 @@ export function withUplink(view: View, member: string, network: NetworkRecord, o
 
 function chosenUplink(view: View, member: string, { config }: Pick<ProjectRecord, 'config'>, wanted: string): string {
   const there = listNetworks(view, member, DEFAULT_PROJECT)
-    .filter(({ type, state }) => state === 'created' && (type === 'bridge' || type === 'physical'))
+    .filter(({ type, state }) => state === 'created' && capabilitiesOf({ type }).canBeUplink)
     .map(({ name }) => name);
   const allowed = isFalseOrEmpty(config['restricted'])
     ? there

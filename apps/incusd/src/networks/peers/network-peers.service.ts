@@ -13,11 +13,10 @@ import {
 } from '@incus/db/repositories/network-peers.repository.js';
 import { getIntegration } from '@incus/db/repositories/network-integrations.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
-import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import type { OvnTransit } from '@incus/drivers/network/ovn/ovn-network.js';
-import type { OvnTransits } from '@incus/drivers/network/ovn/ovn-transits.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
@@ -96,7 +95,7 @@ export class NetworkPeersService {
         const network = check(view);
         return { asked: network, transit: transitOf(getIntegration(view, integration), network, post.name) };
       });
-      await this.transits?.join(asked.id, transit);
+      await this.drivers.get(asked.type)?.transits?.join(asked.id, transit);
       try {
         return await this.store.transaction((tx) => {
           const network = check(tx);
@@ -106,25 +105,21 @@ export class NetworkPeersService {
         });
       } catch (error) {
         const isKept = error instanceof Fault && error.kind === 'unknown-outcome';
-        if (!isKept && !this.store.readNow((view) => usesTransit(view, asked, transit.name))) await this.leave(transit, messageOf(error));
+        if (!isKept && !this.store.readNow((view) => usesTransit(view, asked, transit.name)))
+          await this.leave(asked, transit, messageOf(error));
         throw error;
       }
     });
   }
 
-  /** @param told What the client has to know besides, if that fails. @throws Fault */
-  private async leave(transit: OvnTransit, told: string): Promise<void> {
+  /** Frees the network's port on a transit switch. @param outcome Begins the message if that fails. @throws Fault */
+  private async leave({ type }: NetworkRecord, transit: OvnTransit, outcome: string): Promise<void> {
     try {
-      await this.transits?.leave(transit);
+      await this.drivers.get(type)?.transits?.leave(transit);
     } catch (error) {
       const advice = 'Create and delete the peer again when its databases answer';
-      throw faultFrom(`${told}, but its place on transit switch ${quote(transit.name)} is still taken. ${advice}`, error);
+      throw faultFrom(`${outcome}, but its place on transit switch ${quote(transit.name)} is still taken. ${advice}`, error);
     }
-  }
-
-  private get transits(): OvnTransits | undefined {
-    const driver = this.drivers.get('ovn');
-    return driver instanceof OvnDriver ? driver.transits : undefined;
   }
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
@@ -144,7 +139,7 @@ export class NetworkPeersService {
   }
 
   async remove(caller: Caller, name: string, peer: string): Promise<void> {
-    await this.store.read((view) => this.network(view, caller, name));
+    const asked = await this.store.read((view) => this.network(view, caller, name));
     let transit: OvnTransit | undefined;
     const commit = async (): Promise<void> => {
       transit = await this.store.transaction((tx) => {
@@ -163,14 +158,14 @@ export class NetworkPeersService {
       await this.rollout.change(caller, 'Failed deleting peer', commit);
     } finally {
       // The row is gone even if a member could not apply that, so no later request would free the place.
-      if (transit !== undefined) await this.leave(transit, `Peer ${quote(peer)} is deleted`);
+      if (transit !== undefined) await this.leave(asked, transit, `Peer ${quote(peer)} is deleted`);
     }
   }
 
-  /** @throws Fault `invalid` for networks of other types */
+  /** @throws Fault `invalid` for a type without peering */
   private network(view: View, caller: Caller, name: string): NetworkRecord {
     const network = loadNetwork(view, this.member(), caller, name);
-    if (network.type !== 'ovn') throw invalid(`Network driver ${quote(network.type)} does not support peering`);
+    if (!capabilitiesOf(network).peering) throw invalid(`Network driver ${quote(network.type)} does not support peering`);
     return network;
   }
 }

@@ -6,9 +6,10 @@ import { listNetworkPeers, type NetworkPeerRecord } from '@incus/db/repositories
 import { findNetwork, findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { NetworkSpec, OverlaySpec } from '@incus/drivers/network/driver.js';
+import type { NetworkSpec, NicReservation, OverlaySpec } from '@incus/drivers/network/driver.js';
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Log } from '../../log.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -36,9 +37,14 @@ export class NetworkSpecs {
   of(network: NetworkRecord): NetworkSpec {
     return this.store.readNow((view) => {
       const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === this.member());
-      if (network.type === 'ovn') return { ...network, forwards, overlay: this.overlay(view, network) };
+      if (capabilitiesOf(network).routedBy === 'uplink') return { ...network, forwards, overlay: this.overlay(view, network) };
       return { ...network, forwards, acls: namedAcls(view, network.project, network.config['security.acls']) };
     });
+  }
+
+  /** The network's NICs, oldest instance first: of two instances with the same fixed address, the older one keeps it. */
+  nicsOf(network: NetworkRecord): NicReservation[] {
+    return this.nics.on(network.project, network.name).toSorted((a, b) => a.instanceId - b.instanceId);
   }
 
   /** A link that the other network has, too. */

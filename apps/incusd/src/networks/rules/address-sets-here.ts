@@ -4,7 +4,7 @@ import { type AddressSetRecord, findAddressSet, listAddressSetNames } from '@inc
 import type { Store } from '@incus/db/store/store.js';
 import { addressSetsIn } from '@incus/drivers/network/firewall/address-set-names.js';
 import { applyAddressSets, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/firewall/address-sets.js';
-import type { AccessList } from '@incus/drivers/network/driver.js';
+import type { AclRules } from '@incus/drivers/network/driver.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
@@ -35,7 +35,7 @@ export class AddressSetsHere {
   ) {}
 
   /** Call before rules of the lists are written. */
-  require(table: SetTable, lists: readonly AccessList[]): Promise<void> {
+  require(table: SetTable, lists: readonly AclRules[]): Promise<void> {
     const names = new Set(addressSetsIn(lists));
     if (names.size === 0) return Promise.resolve();
     return this.inTurn(async () => {

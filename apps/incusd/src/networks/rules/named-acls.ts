@@ -8,6 +8,7 @@ import { namedSubject } from '@incus/drivers/network/firewall/acl-rules.js';
 import { isAddressSet, setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';
 import type { OvnAcl } from '@incus/drivers/network/ovn/ovn-network.js';
 import { memoized } from '@incus/base/memoized.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { setKey } from './address-sets-here.js';
 import { peersNamedBy, peerSubjects } from './peer-subjects.js';
@@ -16,10 +17,11 @@ import { peersNamedBy, peerSubjects } from './peer-subjects.js';
  * The access lists that a `security.acls` option names.
  *
  * @param project The one whose networks are used.
- * @param type Of the network that they are for. Default: a bridge.
+ * @param type The type of the network that they apply to. Without one, the host's firewall enforces them.
  * @throws Fault `invalid` for one that does not exist, is named twice, or holds what a bridge cannot do.
  */
-export function namedAcls(view: View, project: string, option: string | undefined, type = 'bridge'): NetworkAclRecord[] {
+export function namedAcls(view: View, project: string, option: string | undefined, type?: string): NetworkAclRecord[] {
+  const takesNames = type !== undefined && capabilitiesOf({ type }).namedAclSubjects;
   const names = listItems(option);
   const seen = new Set<string>();
   const twice = names.find((name) => seen.has(name) || !seen.add(name));
@@ -29,7 +31,7 @@ export function namedAcls(view: View, project: string, option: string | undefine
     const acl = findNetworkAcl(view, project, name);
     if (acl === undefined) throw invalid(`Network ACL ${quote(name)} does not exist`);
     try {
-      if (type !== 'ovn') requireForBridge(acl);
+      if (!takesNames) requireAddressSubjects(acl);
     } catch (error) {
       throw faultFrom(`Failed converting ACL ${quote(name)}`, error);
     }
@@ -89,7 +91,7 @@ function withSetKeys(acl: NetworkAclRecord, keys: ReadonlyMap<string, string>): 
 }
 
 /** Names of other lists, and of whole sets of addresses, mean something to OVN networks only. @throws Fault `invalid` */
-export function requireForBridge(acl: Pick<NetworkAclRecord, 'ingress' | 'egress'>): void {
+export function requireAddressSubjects(acl: Pick<NetworkAclRecord, 'ingress' | 'egress'>): void {
   for (const rule of [...acl.ingress, ...acl.egress]) {
     const named = rule.state === 'disabled' ? undefined : namedSubject(rule);
     if (named !== undefined) throw invalid(`Unsupported nftables subject ${quote(named)}`);

@@ -1,10 +1,11 @@
 import { Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
 /** What of a network only its firewall knows, as texts to compare. */
 export interface NetworkRules {
   /** Access lists whose rules are kept apart from the interfaces that have them. */
-  readonly accessLists: string;
+  readonly acls: string;
   readonly others: string;
 }
 
@@ -55,6 +56,11 @@ export class NetworksHere {
 
   get all(): NetworkRecord[] {
     return [...this.networks.values()];
+  }
+
+  /** The networks whose traffic passes this host's firewall. */
+  get routedByHost(): NetworkRecord[] {
+    return this.all.filter((network) => capabilitiesOf(network).routedBy === 'host');
   }
 
   /** Whether it is here the way the record has it. */

@@ -1,5 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type BlockedForwarding, blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
+import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
+import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
@@ -8,7 +10,7 @@ import { NetworksHere } from '../state/networks-here.js';
 /** Other firewalls come and go after us: Docker's with the first container, others with a reload. */
 const LOOK_MS = 60_000;
 
-/** Warns where the firewall of another program keeps instances from reaching anything beyond this host. */
+/** Warns when the host's firewall blocks instances: another program's rules drop their traffic, or bridge netfilter is off. */
 @Injectable()
 export class ForwardingWatch {
   private timer: NodeJS.Timeout | undefined;
@@ -46,6 +48,17 @@ export class ForwardingWatch {
       .finally(() => (this.looking = undefined));
   }
 
+  /** Warns if instances cannot reach the forwards of their own bridge: that needs bridged packets to pass the firewall. */
+  async checkForwards({ id, forwards = [] }: NetworkSpec): Promise<void> {
+    const entity = { type: 'network', id } as const;
+    const families = new Set(forwards.map(({ listenAddress }) => (listenAddress.includes(':') ? 6 : 4)));
+    const missing: string[] = [];
+    for (const family of families) if (!(await filtersBridges(family))) missing.push(`IPv${family}`);
+    if (missing.length === 0) return this.warnings.resolve({ kind: 'bridgeNetfilterNotEnabled', entity });
+    const message = `${missing.join(', ')} bridge netfilter not enabled. Instances using the bridge will not be able to connect to the forward listen IPs`;
+    this.warnings.report({ kind: 'bridgeNetfilterNotEnabled', message, entity });
+  }
+
   private async compare(): Promise<void> {
     while (this.isOutdated) {
       this.isOutdated = false;
@@ -54,7 +67,7 @@ export class ForwardingWatch {
   }
 
   private async compareOnce(): Promise<void> {
-    const networks = this.here.all.filter(({ type }) => type === 'bridge');
+    const networks = this.here.routedByHost;
     const blocked = await blockedForwarding(networks);
     for (const { id, name } of networks) {
       const entity = { type: 'network', id } as const;

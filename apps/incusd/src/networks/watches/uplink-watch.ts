@@ -1,9 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { listItems } from '@incus/api/values/go-text.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
+import { getNetworkType } from '@incus/drivers/network/registry.js';
 import { Settings } from '../../config/settings.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
@@ -38,7 +35,7 @@ export class UplinkWatch {
   async look(): Promise<void> {
     for (const network of this.here.all) {
       const down: string[] = [];
-      for (const name of uplinksOf(network)) if (await isDown(name)) down.push(name);
+      for (const name of getNetworkType(network.type).externalInterfaces(network.config)) if (await isDown(name)) down.push(name);
       const message =
         down.length === 0 ? '' : `No connection on ${down.map((name) => `"${name}"`).join(' and ')} of network "${network.name}"`;
       if (message === this.reported.get(network.id)) continue;
@@ -49,11 +46,6 @@ export class UplinkWatch {
     }
   }
 }
-
-const uplinksOf = ({ type, config }: NetworkRecord): string[] =>
-  isParentNetworkType(type)
-    ? [parentInterface(config)]
-    : listItems(config['bridge.external_interfaces']).map((entry) => entry.split('/')[0]?.trim() ?? '');
 
 /** One that is not there is with an instance, or unplugged: then the network is unavailable, which is said elsewhere. */
 async function isDown(name: string): Promise<boolean> {

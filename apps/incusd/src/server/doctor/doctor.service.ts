@@ -30,7 +30,7 @@ export class DoctorService {
     const areas = await Promise.all([
       runProbes('containers', containerProbes(this.settings.paths)),
       this.machineChecks(),
-      runProbes('networks', networkProbes(this.networks.all.filter(({ type }) => type === 'bridge'))),
+      runProbes('networks', networkProbes(this.networks.routedByHost)),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
     ]);
     return areas.flat();

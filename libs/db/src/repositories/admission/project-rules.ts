@@ -12,8 +12,8 @@ import {
   hasLimits,
 } from '@incus/api/projects/project-limits.js';
 import { allowedGroups, blocks, checkRestrictions, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { networkTypeOfCode } from '@incus/api/networks/network-types.js';
 import { configJson, parseConfig } from '../config-rows.js';
-import { networkTypeOf } from '../networks.repository.js';
 import { findNodeById } from '../nodes.repository.js';
 import { contentsOf } from '../project-contents.repository.js';
 import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects.repository.js';
@@ -108,13 +108,13 @@ function refuseBlocked(view: View, project: string, kind: 'snapshot' | 'backup',
 }
 
 const surroundingsOf = (view: View, project: ProjectRecord): DeviceSurroundings => ({
-  isOvn: (network) => {
+  nicRoutesOnHost: (network) => {
     const row = view.get<{ type: number }>(
       'SELECT n.type FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name = ? AND n.name = ?',
       effectiveProjectOf(project, 'networks'),
       network,
     );
-    return row !== undefined && networkTypeOf(row.type) === 'ovn';
+    return row === undefined || networkTypeOfCode(row.type).nicRoutesOnHost;
   },
   poolConfig: (pool) => poolConfigOf(view, pool),
 });

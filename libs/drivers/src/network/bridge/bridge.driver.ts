@@ -5,6 +5,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { macOfPattern } from '@incus/api/values/mac-pattern.js';
+import { bridgeNetworkNameError } from '@incus/api/values/names.js';
 import { enableForwarding4, enableForwarding6, ignoreRouters } from '../../host/forwarding.js';
 import { addLinks } from '../../host/added-links.js';
 import { ipBatch, ipShow } from '../../host/ip.js';
@@ -114,6 +115,10 @@ export class BridgeDriver implements NetworkDriver {
   remove({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
     checkNetworkName(name);
     return this.alone(name, () => this.removeNow(name));
+  }
+
+  async removeLeftovers(name: string): Promise<void> {
+    if (bridgeNetworkNameError(name) === undefined) await this.remove({ id: 0, name });
   }
 
   stop({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {

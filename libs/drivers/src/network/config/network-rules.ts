@@ -1,4 +1,4 @@
-import { quote } from '@incus/api/values/go-text.js';
+import { listItems, quote } from '@incus/api/values/go-text.js';
 import { isInt64, isInterfaceName, type Check } from '@incus/api/values/value-checks.js';
 import { formatIp, networkOf, parseIp, sameIp, type IpInterface } from '../addresses/ip-address.js';
 
@@ -23,6 +23,10 @@ export const externalInterfaces: Check = (value) => {
   }
   return undefined;
 };
+
+/** The names of the interfaces in `bridge.external_interfaces`. */
+export const externalInterfaceNames = (config: Readonly<Record<string, string>>): string[] =>
+  listItems(config['bridge.external_interfaces']).map((entry) => entry.split('/')[0]?.trim() ?? '');
 
 /** Several lines of another program's configuration: line breaks and tabs are its syntax, the rest is not. */
 export const configurationText: Check = (value) => {

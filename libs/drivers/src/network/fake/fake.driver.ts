@@ -1,5 +1,6 @@
 import { Fault, notFound } from '@incus/base/fault.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
+import { bridgeNetworkNameError } from '@incus/api/values/names.js';
 import { pinAddresses, yielded } from '../bridge/address-allocation.js';
 import { checkBridgeAddresses } from '../bridge/bridge-addresses.js';
 import { checkBridgeConfig, checkNetworkName } from '../bridge/bridge-rules.js';
@@ -98,6 +99,10 @@ export class FakeNetworkDriver implements NetworkDriver {
   async remove({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
     if (this.failures.remove !== undefined) throw new Fault('internal', this.failures.remove);
     this.networks.delete(name);
+  }
+
+  async removeLeftovers(name: string): Promise<void> {
+    if (bridgeNetworkNameError(name) === undefined) await this.remove({ id: 0, name });
   }
 
   async stop({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {

@@ -4,7 +4,7 @@ import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { isIpRange } from '@incus/api/values/value-checks.js';
 import { parseCidr, parseIp } from '@incus/api/values/address.js';
 import { addressSetName, isAddressSet } from './address-set-names.js';
-import type { AccessList } from '../driver.js';
+import type { AclRules } from '../driver.js';
 import { type IpFamily } from '../addresses/ip-address.js';
 import { canonicalValue } from '../addresses/canonical-values.js';
 
@@ -32,7 +32,7 @@ const ORDER = ['drop', 'reject', 'allow', 'allow-stateless'];
  * @param label Begins the log's lines: the network's or the device's name.
  * @param config Of the network or the device, for `security.acls.default.*`.
  */
-export function aclPolicy(label: string, lists: readonly AccessList[], config: Readonly<Record<string, string>>): AclPolicy {
+export function aclPolicy(label: string, lists: readonly AclRules[], config: Readonly<Record<string, string>>): AclPolicy {
   const rules = lists
     .flatMap((list) =>
       (['ingress', 'egress'] as const).flatMap((direction) => list[direction].map((rule, index) => ({ direction, rule, index }))),

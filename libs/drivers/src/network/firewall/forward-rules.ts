@@ -8,6 +8,7 @@ import { expandPorts, isSamePorts, joinPortRanges, portCount, type PortRange, po
 import type { AddressForward } from '../driver.js';
 import { contains, formatIp, networkOf, parseCidr, parseIp, sameIp, type IpAddress, type IpFamily } from '../addresses/ip-address.js';
 import { parsePorts, repeatedPort } from '../addresses/port-ranges.js';
+import type { ForwardCapabilities } from '../network-type.js';
 
 /** Ports of a forward's address that go to one instance. */
 interface PortMap {
@@ -147,11 +148,11 @@ function portLines(listen: IpAddress, map: PortMap): ForwardLines {
 }
 
 /** How many rules or OVN entries a forward needs: one for each range where that is possible, else one for each port. */
-export function forwardSize({ ports }: Pick<AddressForward, 'ports'>, networkType: string): number {
+export function forwardSize({ ports }: Pick<AddressForward, 'ports'>, { portRanges }: Pick<ForwardCapabilities, 'portRanges'>): number {
   return ports.reduce((sum, port) => {
     const [listen, target] = [parsePorts(port.listen_port), parsePorts(port.target_port)];
     if (typeof listen === 'string' || typeof target === 'string') return sum;
-    const isOneByOne = networkType === 'ovn' || port.snat === true || (portCount(target) > 1 && !isSamePorts(listen, target));
+    const isOneByOne = !portRanges || port.snat === true || (portCount(target) > 1 && !isSamePorts(listen, target));
     return sum + (isOneByOne ? portCount(listen) : listen.length);
   }, 0);
 }

@@ -1,5 +1,4 @@
 import { describe, expect, test } from '@jest/globals';
-import { nicUsesNetwork, vlanInterfaceName } from '../links/host-interfaces.js';
 import { allowedNets, nicFilterClearRuleset, nicFilterRuleset, wantsFilter } from './nic-filter.js';
 
 const nic = { instanceKey: 'proj_web1', device: 'eth0', hostName: 'veth1234', hwaddr: '10:66:6A:00:00:0A', acl: undefined };
@@ -55,22 +54,5 @@ describe('NIC filter', () => {
     expect(nicFilterClearRuleset({ instanceKey: 'web1', device: 'a b' })).toMatch(
       /delete chain bridge incus in\.web1\.a_b\.[0-9a-f]{16}\n/,
     );
-  });
-});
-
-describe('which network a NIC uses', () => {
-  test.each([
-    [{ type: 'nic', network: 'br0' }, true],
-    [{ type: 'nic', nictype: 'bridged', parent: 'br0' }, true],
-    [{ type: 'nic', parent: 'br0', vlan: '5' }, false],
-    [{ type: 'disk', network: 'br0' }, false],
-    [{ type: 'nic', parent: 'br1' }, false],
-  ])('%j: %s', (device: Record<string, string>, uses) => {
-    expect(nicUsesNetwork(device, 'br0', 'bridge')).toBe(uses);
-  });
-
-  test('through a VLAN interface', () => {
-    expect(nicUsesNetwork({ type: 'nic', parent: 'eth0', vlan: '5' }, 'eth0.5', 'unknown')).toBe(true);
-    expect(vlanInterfaceName('averylongname0', '4094')).toBe('incus-vlan-4094');
   });
 });

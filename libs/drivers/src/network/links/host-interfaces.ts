@@ -45,19 +45,6 @@ export async function hostInterfaces(): Promise<HostInterface[]> {
   return found.flatMap(({ name, type }) => (type === undefined ? [] : [{ name, type }]));
 }
 
-/**
- * Whether a NIC device attaches to the interface or network of this name.
- * @param networkType An ovn network is only ever used by name; others also through their interface.
- */
-export function nicUsesNetwork(device: Readonly<Record<string, string>>, network: string, networkType: string): boolean {
-  if (device['type'] !== 'nic') return false;
-  if ((device['network'] ?? '') === network) return true;
-  const parent = device['parent'] ?? '';
-  if (networkType === 'ovn' || parent === '') return false;
-  const vlan = device['vlan'] ?? '';
-  return (vlan === '' ? parent : vlanInterfaceName(parent, vlan)) === network;
-}
-
 /** The interface a NIC's `vlan` on a parent makes. */
 export function vlanInterfaceName(parent: string, vlan: string): string {
   const name = `${parent}.${vlan}`;

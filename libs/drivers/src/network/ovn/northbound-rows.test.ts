@@ -56,7 +56,7 @@ const port = (name: string, ipv4: string, config: Readonly<Record<string, string
 const network = (ports: readonly OvnPort[], config: Readonly<Record<string, string>> = {}): OvnNetwork => ({
   id: 7,
   config: { network: 'up', 'ipv4.address': '10.7.0.1/24', 'ipv4.nat': 'true', 'volatile.network.ipv4.address': '10.1.0.20', ...config },
-  uplink: { id: 1, name: 'up', type: 'bridge', config: { 'ipv4.address': '10.1.0.1/24' } },
+  uplink: { id: 1, name: 'up', config: { 'ipv4.address': '10.1.0.1/24' } },
   hwaddr: '10:66:6a:00:00:07',
   ports,
   acls: [

@@ -118,7 +118,7 @@ export class Northbound {
   }
 
   /** As {@link changeNetwork}, for ACLs alone. @param plan Their rules and port groups. The groups of all other ACLs go. */
-  changeAccessLists(network: number, plan: Plan): Promise<void> {
+  changeAcls(network: number, plan: Plan): Promise<void> {
     return this.changePart(network, plan, surplusOfAcls);
   }
 

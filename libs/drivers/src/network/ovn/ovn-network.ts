@@ -32,7 +32,6 @@ export interface OvnForward {
 export interface OvnUplink {
   readonly id: number;
   readonly name: string;
-  readonly type: string;
   readonly config: Readonly<Record<string, string>>;
 }
 

@@ -6,7 +6,7 @@ import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
-import { type OvsdbRemote, withOvsdb } from '../../ovsdb/ovsdb-connection.js';
+import { withOvsdb } from '../../ovsdb/ovsdb-connection.js';
 import { referredRows } from '../../ovsdb/ovsdb-values.js';
 import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
 import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, ReservedAddresses } from '../driver.js';
@@ -33,28 +33,19 @@ import { routerMac } from './router-mac.js';
 import { givenNetwork, type StoredNetwork } from './stored-network.js';
 import { connectUplink, disconnectUplinks } from './uplink-links.js';
 import { canonicalConfig } from '../addresses/canonical-values.js';
+import type { OvnAccess } from '../network-type.js';
 import { type FailedPart, PartlyApplied } from '../partly-applied.js';
 
 type Config = Readonly<Record<string, string>>;
 
-export interface OvnDriverOptions {
-  readonly northbound: () => OvsdbRemote;
-  readonly openVSwitch: () => OvsdbRemote;
-  /** The bridge of Open vSwitch that instances are attached to. */
-  readonly integrationBridge: () => string;
-  /** Whose networks these are. */
-  readonly owner: () => string;
-  /** Tells this daemon from others that share the host's Open vSwitch, whichever cluster it is in. Default: the owner. */
+export interface OvnDriverOptions extends OvnAccess {
+  /** Distinguishes this daemon from others that share the host's Open vSwitch, whichever cluster it is in. Default: the owner. */
   readonly varDir?: string;
-  /** A network as the cluster's database has it. Default: as the arguments of each call have it. */
-  readonly stored?: (network: number) => StoredNetwork;
   readonly memberId: () => number;
-  /** The same on all members: routers get MAC addresses that are stable and differ between clusters. */
+  /** Seed for the MAC addresses of routers: the same on all members, and different between clusters. */
   readonly macSeed: () => string;
-  /** Of such addresses, by the network's id. */
+  /** The `network.hwaddr_pattern` that applies to a network, by its ID. */
   readonly macPattern?: (network: number) => string | undefined;
-  /** The database of OVN may differ from the specifications, mostly because somebody else changed it. */
-  readonly onForeignChange?: () => void;
   readonly warn?: (message: string) => void;
 }
 
@@ -183,10 +174,10 @@ export class OvnDriver implements NetworkDriver {
   }
 
   /** The rules are on port groups: interfaces are not looked at. */
-  async applyAccessLists(given: NetworkSpec): Promise<boolean> {
+  async applyAcls(given: NetworkSpec): Promise<boolean> {
     const stored = this.stored(given, []);
     let isThere = false;
-    await this.northbound.changeAccessLists(given.id, {
+    await this.northbound.changeAcls(given.id, {
       prepare: () => stored.catchUp(),
       rows: (own) => {
         isThere = own.anchor !== undefined;

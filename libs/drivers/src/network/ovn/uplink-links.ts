@@ -16,7 +16,8 @@ const isThere = (name: string): Promise<boolean> => isPresent(`/sys/class/net/${
 
 /** Lets OVN reach an uplink from this host. Safe to repeat. @throws Fault */
 export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink, owner: BridgeOwner): Promise<void> {
-  const name = uplink.type === 'bridge' ? uplink.name : parentInterface(uplink.config);
+  // An uplink without a parent is an interface itself.
+  const name = parentInterface(uplink.config) || uplink.name;
   // Nothing on this host leads there; others may have it.
   if (name === 'none') return;
   if (!(await isThere(name))) throw invalid(`Interface "${name}" of the uplink network "${uplink.name}" does not exist on this server`);

@@ -109,6 +109,10 @@ export class ParentDriver implements NetworkDriver {
     await this.giveBack(name);
   }
 
+  removeLeftovers(name: string): Promise<void> {
+    return this.giveBack(name);
+  }
+
   async stop({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
     await this.giveBack(name);
   }

@@ -1,0 +1,59 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { checkNetworkHostAccess } from '@incus/api/projects/project-host-access.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
+import { type NetworkRecord, networkSubnets } from '@incus/db/repositories/networks.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import type { Caller } from '../../access/caller.js';
+import { demandNetworkReferences } from '../../access/referenced-objects.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { StoreOf } from '../../store.port.js';
+import { withoutEmpty } from '../core/network-config.js';
+import { isNetworkUsed } from '../listing/network-users.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
+import { OverlayNetworks } from '../ovn/overlay-networks.js';
+import { namedAcls } from '../rules/named-acls.js';
+import { requireZones } from '../zones/zones-of-network.js';
+import { requireFreeParent } from './parent-use.js';
+
+/** Checks the new configuration of an existing network. */
+@Injectable()
+export class NetworkConfigChecks {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @NetworkDriversOf private readonly drivers: NetworkDrivers,
+    @MemberNameOf private readonly member: MemberName,
+    @Inject(OverlayNetworks) private readonly overlays: OverlayNetworks,
+  ) {}
+
+  /** @returns The configuration to store, with `auto` resolved and the uplink chosen. @throws Fault */
+  async resolve(caller: Caller, network: NetworkRecord, asked: ConfigMap): Promise<ConfigMap> {
+    const { name, project, config: former } = network;
+    const driver = networkDriver(this.drivers, network.type);
+    requireShortLists([asked], [former]);
+    checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), asked, former);
+    driver.validate(name, asked);
+    this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));
+    const taken = this.store.readNow(networkSubnets).filter((subnet) => !Object.values(former).includes(subnet));
+    const resolved = withoutEmpty(await driver.resolveAuto(name, asked, taken));
+    const config = await this.store.read((view) => this.overlays.settled(view, { ...network, config: resolved }));
+    if (capabilitiesOf(network).exclusiveParent && parentInterface(config) !== parentInterface(former))
+      await this.store.read((view) => {
+        if (isNetworkUsed(view, this.member(), network)) throw invalid('Cannot update network parent interface when in use');
+        requireFreeParent(view, this.member(), { ...network, config });
+      });
+    driver.validateAddresses(name, config, former);
+    await this.store.read((view) => requireReferences(view, { ...network, config }));
+    return config;
+  }
+}
+
+/** Checks that the ACLs and zones that a configuration names exist and suit the network. @throws Fault `invalid` */
+export function requireReferences(view: View, { project, type, config }: Pick<NetworkRecord, 'project' | 'type' | 'config'>): void {
+  namedAcls(view, project, config['security.acls'], type);
+  requireZones(view, config);
+}

@@ -1,0 +1,110 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
+import type { Network, NetworkState } from '@incus/api/networks/network.js';
+import { findNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { HostInterface } from '@incus/drivers/network/links/host-interfaces.js';
+import { interfaceState } from '@incus/drivers/network/links/interface-state.js';
+import { may } from '../../access/authorizer.js';
+import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
+import { listed } from '../../access/rights.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
+import { NetworkAvailability } from '../state/network-availability.js';
+import { asWhole, renderInterface, renderNetwork } from './network-render.js';
+import { NetworkUsers } from './network-users.js';
+import { UnmanagedInterfaces } from './unmanaged-interfaces.js';
+
+/** Shows managed networks and, in the default project, the host's own interfaces. */
+@Injectable()
+export class NetworkListingService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @NetworkDriversOf private readonly drivers: NetworkDrivers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
+    @Inject(UnmanagedInterfaces) private readonly interfaces: UnmanagedInterfaces,
+  ) {}
+
+  /** Cheaper than {@link list}: it does not look for the users of each network. */
+  async names(caller: Caller): Promise<string[]> {
+    const { scope, networks } = await this.store.read((view) => this.managed(view, caller));
+    const names = networks.map((network) => network.name);
+    if (scope.owner === DEFAULT_PROJECT) names.push(...(await this.unmanaged(networks)).map(({ name }) => name));
+    return names.filter((name) => networkAllowed(scope.requested, name, true));
+  }
+
+  async list(caller: Caller): Promise<Network[]> {
+    const { scope, networks, users } = await this.store.read((view) => ({
+      ...this.managed(view, caller),
+      users: this.users(view, caller),
+    }));
+    const shown = networks
+      .filter((network) => networkAllowed(scope.requested, network.name, true))
+      .map((network) => this.render(caller, network, users));
+    if (scope.owner !== DEFAULT_PROJECT) return shown;
+    for (const { name, type } of await this.unmanaged(networks)) {
+      if (networkAllowed(scope.requested, name, false)) shown.push(renderUnmanaged(name, type, users));
+    }
+    return shown;
+  }
+
+  /** @param target A member's name, or empty for the network as a whole. @throws Fault `not-found` */
+  async get(caller: Caller, name: string, target = ''): Promise<Network> {
+    // The host ends of veth pairs belong to instances and are never shown.
+    if (name.startsWith('veth')) throw notFound('Network not found');
+    const { scope, network, users } = await this.store.read((view) => ({
+      ...this.find(view, caller, name),
+      users: this.users(view, caller),
+    }));
+    if (network !== undefined) return this.render(caller, network, users, target);
+    const type = scope.owner === DEFAULT_PROJECT ? await this.interfaces.typeOf(name) : undefined;
+    if (type === undefined) throw notFound('Network not found');
+    return renderUnmanaged(name, type, users);
+  }
+
+  /** The state of a managed network or of any interface of the host. @throws Fault `not-found` */
+  async state(caller: Caller, name: string): Promise<NetworkState> {
+    const { network } = await this.store.read((view) => this.find(view, caller, name));
+    return network === undefined ? interfaceState(name) : networkDriver(this.drivers, network.type).state(network);
+  }
+
+  /** @throws Fault `not-found` if the caller's project may not use that name */
+  private find(view: View, caller: Caller, name: string): { readonly scope: NetworkScope; readonly network: NetworkRecord | undefined } {
+    const scope = scopeOf(view, caller.project, 'networks');
+    const network = findNetwork(view, this.thisMember.name, scope.owner, name);
+    if (!networkAllowed(scope.requested, name, network !== undefined)) throw notFound('Network not found');
+    return { scope, network };
+  }
+
+  private managed(view: View, caller: Caller): { readonly scope: NetworkScope; readonly networks: NetworkRecord[] } {
+    const scope = scopeOf(view, caller.project, 'networks');
+    const isSeen = listed(view, caller, 'networks');
+    const networks = listNetworks(view, this.thisMember.name, caller.allProjects ? undefined : scope.owner);
+    return { scope, networks: networks.filter(({ project, name }) => isSeen(project, name)) };
+  }
+
+  private async unmanaged(managed: readonly NetworkRecord[]): Promise<HostInterface[]> {
+    const known = new Set(managed.filter((network) => network.project === DEFAULT_PROJECT).map((network) => network.name));
+    return (await this.interfaces.list()).filter(({ name }) => !known.has(name));
+  }
+
+  private users(view: View, caller: Caller): NetworkUsers {
+    return new NetworkUsers(view, listNetworks(view, this.thisMember.name, undefined), caller);
+  }
+
+  /** A configuration may hold secrets, such as BGP passwords, so only callers who may edit the network get it. */
+  private render(caller: Caller, network: NetworkRecord, users: NetworkUsers, target = ''): Network {
+    const { id, project, name } = network;
+    const available = this.availability.isAvailable(id);
+    const here = renderNetwork(network, { member: this.thisMember.name, available, usedBy: users.of(network) });
+    const shown = this.thisMember.isClustered && target === '' ? asWhole(network, here) : here;
+    return may(caller, 'can_edit', { type: 'network', project, name }) ? shown : { ...shown, config: {} };
+  }
+}
+
+/** Incus lists no users of the loopback interface. */
+const renderUnmanaged = (name: string, type: string, users: NetworkUsers): Network =>
+  renderInterface(name, type, type === 'loopback' ? [] : users.ofInterface(name));

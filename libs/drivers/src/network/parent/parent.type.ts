@@ -1,0 +1,42 @@
+import { INCUS_NETWORK_TYPES } from '@incus/api/networks/network-types.js';
+import { BGP_PEER_RULES, BGP_PEER_TEXTS } from '../config/bgp-peers.js';
+import { keysBelow, type NetworkCapabilities, type NetworkType } from '../network-type.js';
+import { PARENT_RULES, type ParentNetworkType } from './parent-rules.js';
+import { PARENT_TEXTS } from './parent-texts.js';
+import { ParentDriver, parentInterface } from './parent.driver.js';
+
+const CAPABILITIES: NetworkCapabilities = {
+  hostInterface: 'parent',
+  exclusiveParent: false,
+  routedBy: 'external',
+  canBeUplink: false,
+  spansMembers: false,
+  allowedInProjects: false,
+  appliesAfterCommit: false,
+  namedAclSubjects: false,
+  forwards: undefined,
+  loadBalancers: false,
+  peering: false,
+};
+
+const parentType = (name: ParentNetworkType, title: string): NetworkType => ({
+  ...INCUS_NETWORK_TYPES[name],
+  title,
+  capabilities: CAPABILITIES,
+  keys: { checks: PARENT_RULES[name], texts: PARENT_TEXTS[name] },
+  externalInterfaces: (config) => [parentInterface(config)],
+  createDriver: ({ networksDir }) => new ParentDriver(name, networksDir),
+});
+
+export const MACVLAN = parentType('macvlan', 'Macvlan networks');
+
+export const SRIOV = parentType('sriov', 'SR-IOV networks');
+
+export const PHYSICAL: NetworkType = {
+  ...parentType('physical', 'Physical networks'),
+  capabilities: { ...CAPABILITIES, exclusiveParent: true, canBeUplink: true },
+  keys: {
+    checks: { ...PARENT_RULES.physical, ...keysBelow('bgp.peers', BGP_PEER_RULES) },
+    texts: { ...PARENT_TEXTS.physical, ...keysBelow('bgp.peers', BGP_PEER_TEXTS) },
+  },
+};
