@@ -127,7 +127,7 @@ jest.setTimeout(300_000);
     await daemon.launch();
     expect(list('ns')).toBe('v1,RUNNING');
     expect(processId()).toBe(before);
-    expect(readFileSync(`/proc/${before}/comm`, 'utf8')).toContain('qemu-system');
+    expect(readFileSync(`/proc/${before}/cmdline`, 'utf8')).toContain('qemu-system');
     expect(daemon.ok(['exec', 'v1', '--', 'cat', '/disk/note'])).toBe('kept\n');
   });
 

@@ -14,11 +14,11 @@ export type QemuObject = Readonly<Record<string, unknown>>;
 export type SocketChardev = {
   readonly backend: 'socket';
   readonly id: string;
-  /** In the instance's folder of run files, which is where QEMU starts. */
+  /** In the instance's run directory, which is where QEMU starts. */
   readonly path: string;
 };
 
-/** Of the device by which host and agent reach each other. */
+/** The id of the vsock device between host and agent. */
 export const AGENT_DEVICE = 'qemu_vsock';
 
 /** What QEMU gets, so that host and agent reach each other. The guest's memory has to be shared (`share=on`). */
@@ -31,19 +31,19 @@ export interface AgentDevices {
    * away, and plugs in what `prepare` returns afterwards.
    */
   readonly canBeSaved: boolean;
-  /** Folder with the agent and its certificates: QEMU hands it to the guest as the share `config`, or on a disc. */
+  /** Directory with the agent and its certificates: QEMU hands it to the guest as the share `config`, or on a CD-ROM. */
   readonly folder: string;
 }
 
-/** The programs inside virtual machines that run commands, serve files and tell figures. */
+/** The agents inside VMs, which run commands, serve files and report metrics. */
 export interface GuestAgents {
   /** Before QEMU starts. Safe to repeat. */
   prepare(spec: VmSpec): Promise<AgentDevices>;
-  /** Shared folders have changed while QEMU runs: an agent that starts later mounts those that there are now. */
+  /** Shared directories have changed while QEMU runs: an agent that starts later mounts those that there are now. */
   followMounts(spec: VmSpec): Promise<void>;
   /** `security.guestapi` has changed while QEMU runs: programs in the guest lose or get the guest API. @param isReady The agent runs. */
   followGuestApi(spec: VmSpec, isReady: boolean): Promise<void>;
-  /** Tells the agent of a guest that was saved or has moved where it finds its host now. */
+  /** After a stateful stop or live migration, tells the agent how to reach its host. */
   announceHost(spec: VmSpec): Promise<void>;
   /** After QEMU has ended, or did not start. Safe to repeat. */
   release(ref: InstanceRef): Promise<void>;
@@ -60,10 +60,10 @@ export interface GuestAgents {
   /** What only the guest knows: processes, addresses, memory in use, its operating system. */
   state(spec: VmSpec): Promise<Pick<InstanceState, 'memory' | 'network' | 'processes' | 'os_info'>>;
   figures(spec: VmSpec): Promise<InstanceFigures>;
-  /** Tells programs in the guest of a change; the agent mounts a shared folder that was added. */
+  /** Tells programs in the guest of a change; the agent mounts a shared directory that was added. */
   notify(spec: VmSpec, event: GuestEvent): Promise<void>;
   /** See {@link GuestConnecting}. */
   listen(serving: GuestServing): Promise<() => Promise<void>>;
-  /** Ends all connections. Guests and their vsock devices go on. */
+  /** Closes all connections. Guests and their vsock devices keep running. */
   close(): void;
 }

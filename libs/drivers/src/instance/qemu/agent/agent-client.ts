@@ -9,16 +9,16 @@ import { struct, text } from '@incus/api/values/go-json.schema.js';
 import { AgentConnections, agentIsOffline, noAnswer } from './agent-connections.js';
 import type { AgentIdentity } from './agent-identity.js';
 
-/** Guests are anybody: what their agent says is short. */
+/** Guests are untrusted, so the size of a response is limited. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 const FRAME_BYTES_MAX = 4 * 1024 * 1024;
 /** Time for an answer, in milliseconds. */
 const ANSWER_MS = 30_000;
 
-/** Every request has the same one, or connections would not be shared. */
+/** The same for every request, or Node would not share connections. */
 const HOST = { host: 'agent', port: 80 } as const;
 
-/** Speaks with the agent of one virtual machine. */
+/** Speaks with the agent of one VM. */
 export class AgentClient {
   private readonly connections: AgentConnections;
 
@@ -70,7 +70,7 @@ export class AgentClient {
     });
   }
 
-  /** Resolves when it is open. Listeners for what arrives are to be added in `prepare`, before anything does. */
+  /** Resolves when the WebSocket is open. Add listeners in `prepare`, which runs before any message arrives. */
   openSocket(path: string, prepare: (socket: WebSocket) => void): Promise<WebSocket> {
     const socket = new WebSocket(`ws://${HOST.host}${path}`, {
       agent: this.connections,

@@ -9,12 +9,12 @@ import type { AgentIdentity } from './agent-identity.js';
 const IDLE_MS = 300_000;
 /** A guest under emulation needs up to a second for its part; one that is paused never answers. */
 const HANDSHAKE_MS = 10_000;
-/** As many as a command without a terminal takes. */
+/** The number that a command without a terminal needs. */
 const SPARES = 4;
 
 const LISTENERS_MAX = 20;
 
-/** In the words of the contract. */
+/** The error text of Incus. */
 export const agentIsOffline = (cause?: unknown): Fault => new Fault('internal', "VM agent isn't currently running", EVERYDAY, { cause });
 
 /**
@@ -42,7 +42,7 @@ export class AgentConnections extends Agent {
     else give(null, spare);
   }
 
-  /** Makes connections for the next command while the guest has nothing else to do for us. */
+  /** Opens connections for the next command while the guest is idle. */
   prepareSpares(): void {
     for (let missing = SPARES - this.spares.length - this.opening; missing > 0 && !this.closed; missing--) {
       this.opening++;
@@ -53,13 +53,13 @@ export class AgentConnections extends Agent {
             if (this.spares.includes(socket)) socket.destroy();
           });
         })
-        // The next command finds out by itself.
+        // The next command reports the error.
         .catch(() => undefined)
         .finally(() => this.opening--);
     }
   }
 
-  /** Ends every connection, also those that carry something else than requests by now. */
+  /** Closes every connection, including upgraded ones. */
   override destroy(): void {
     this.closed = true;
     super.destroy();
@@ -68,13 +68,13 @@ export class AgentConnections extends Agent {
 
   private async open(): Promise<TLSSocket> {
     const { agent, host } = await this.identity();
-    // Used at once: the end of a connection that nobody looks at goes unnoticed, and without an agent it comes soon.
+    // Used at once: nothing notices the end of an idle connection, and without an agent it ends soon.
     const plain = await this.dial().catch((error) => Promise.reject(agentIsOffline(error)));
     const socket = connect({
       socket: plain,
       cert: host.certificate,
       key: host.key,
-      // The one certificate that counts: its names say nothing.
+      // The certificate is pinned, so its names are not checked.
       ca: agent.certificate,
       checkServerIdentity: () => undefined,
       minVersion: 'TLSv1.3',
@@ -82,7 +82,7 @@ export class AgentConnections extends Agent {
       ecdhCurve: 'X25519',
       session: this.session,
     });
-    // Node's HTTP agent, a pipeline for each direction and we hear of its end.
+    // Node's HTTP agent, a pipeline for each direction, and this class all listen for its end.
     socket.setMaxListeners(LISTENERS_MAX);
     this.all.add(socket);
     socket.once('close', () => {
@@ -106,15 +106,15 @@ function secured(socket: TLSSocket): Promise<void> {
       reject(error);
     };
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      // The guest has nothing that listens: the connection ends before anything was said.
+      // Nothing listens in the guest: the connection ended before any data.
       const isOffline = error.code === 'ECONNRESET' || error.code === 'EPIPE';
       fail(isOffline ? agentIsOffline(error) : new Fault('internal', noAnswer(messageOf(error)), {}, { cause: error }));
     });
-    // Ended by us meanwhile.
+    // We closed it during the handshake.
     socket.once('close', () => fail(agentIsOffline()));
     socket.once('secureConnect', () => {
       clearTimeout(late);
-      // From now on whoever uses it hears of errors; without a user there is nobody to tell.
+      // From here on its user handles errors. An idle connection has none to report to.
       socket.on('error', () => undefined);
       resolve();
     });

@@ -52,14 +52,14 @@ export async function execThrough(agent: AgentClient, request: ExecRequest): Pro
       open('0', terminal === undefined ? undefined : stdout),
       ...(stderr === undefined ? [] : [open('1', stdout), open('2', stderr)]),
     ]);
-    // They live on their own now: the command's end closes them.
+    // The sessions own the connections now, and close them when the command ends.
     void sendStream(stdin, input);
     const exited = endOf(agent, id).finally(() => {
       stdin.destroy();
       control.close();
       agent.prepareSpares();
     });
-    // Not everybody waits for it.
+    // Some callers never await it.
     exited.catch(() => undefined);
     const order = (command: string, more: object): void => {
       if (control.readyState === control.OPEN) control.send(JSON.stringify({ command, ...more }));
@@ -89,7 +89,7 @@ async function endOf(agent: AgentClient, id: string): Promise<number> {
     // An operation that failed answers with its error only, and the agent of LXD 5.0 cannot wait.
     .catch(() => pollUntilEnded(agent, path))
     .catch((cause: unknown) => {
-      // In the words of the contract: the guest was stopped, or lost its agent.
+      // The error text of Incus for a guest that stopped, or lost its agent.
       throw new Fault('internal', 'Disconnected', {}, { cause });
     });
   if (err !== '' && metadata.return !== 126 && metadata.return !== 127) throw new Fault('internal', err);

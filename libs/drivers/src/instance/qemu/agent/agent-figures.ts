@@ -13,7 +13,7 @@ const fields = <K extends string>(schema: z.ZodType<number>, names: readonly K[]
 const numbers = <K extends string>(...names: readonly K[]): Record<K, z.ZodType<number>> => fields(number, names);
 const integers = <K extends string>(...names: readonly K[]): Record<K, z.ZodType<number>> => fields(integer, names);
 
-/** What the agent knows of the state. It leaves out the rest, or gives what holds inside, such as the process number 1. */
+/** The part of the state that the agent knows. Other fields are missing or hold only inside the guest, such as process id 1. */
 export type GuestState = Pick<InstanceState, 'memory' | 'network' | 'processes' | 'os_info'>;
 
 const networkFields = {
@@ -25,7 +25,7 @@ const networkFields = {
   ...{ hwaddr: text, host_name: text, mtu: integer, state: text, type: text },
 } satisfies Shape<InstanceStateNetwork>;
 
-/** Of `GET /1.0/state`. */
+/** The response to `GET /1.0/state`. */
 export const StateSchema = struct<GuestState>({
   memory: struct(integers('usage', 'usage_peak', 'total', 'swap_usage', 'swap_usage_peak')),
   network: mapOf(struct<InstanceStateNetwork>(networkFields)),
@@ -33,10 +33,10 @@ export const StateSchema = struct<GuestState>({
   os_info: structOrNull({ os: text, os_version: text, kernel_version: text, hostname: text, fqdn: text }),
 });
 
-/** Times of a processor by what it did. */
+/** CPU time by mode. */
 const MODES = ['user', 'nice', 'system', 'idle', 'iowait', 'irq', 'softirq', 'steal'] as const;
 
-/** The contract's name of each series, and the agent's. */
+/** The Incus name of each metric, and the agent's field for it. */
 const MEMORY = {
   Active_anon: 'memory_active_anon_bytes',
   Active_file: 'memory_active_file_bytes',
@@ -59,7 +59,7 @@ const MEMORY = {
   Writeback: 'memory_writeback_bytes',
 } as const;
 
-/** Of `GET /1.0/metrics`. */
+/** The response to `GET /1.0/metrics`. */
 export const FiguresSchema = struct({
   cpu_seconds_total: list(struct({ cpu: text, ...numbers(...MODES.map((mode) => `cpu_seconds_${mode}` as const)) })),
   disk: list(

@@ -26,22 +26,22 @@ const CONNECTION_BYTES_MAX = 64 * 1024;
 
 export interface FolderContent {
   readonly identity: AgentIdentity;
-  /** Folder with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
+  /** Directory with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
   readonly agentPath: string;
   /** Port of the host where the guest finds its own API. */
   readonly hostPort: number;
 }
 
 /**
- * Writes the folder `config` of an instance's volume, which the guest gets to see: the agent, certificates, and what the agent does
- * when it starts. `files`, with the output of templates, is written by others.
+ * Writes the directory `config` in a VM's volume, which is shared with the guest: the agent, its certificates and its settings. The
+ * template code writes `files` in it.
  */
 export async function writeAgentDirectory(spec: VmSpec, content: FolderContent): Promise<string> {
   const source = await findAgent(content.agentPath, spec);
   const program = programOf(spec);
   const folder = join(spec.volumePath, 'config');
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  // It may have come with an import: nothing in it may lead out.
+  // The directory may come from an import, so no link in it may be followed.
   await ConfinedTree.use(folder, async (tree) => {
     if (source !== undefined && !(await isCopyOf(tree, program, source)))
       await tree.putCopy(program, source, { uid: 0, gid: 0, mode: 0o700 });
@@ -66,7 +66,7 @@ async function linkForLxd(folder: string): Promise<void> {
   await symlink('incus-agent', link);
 }
 
-/** What the agent mounts when it starts: folders may have come or gone since QEMU did, which serves these files by now. */
+/** Rewrites the list of mounts for an agent that starts later: shares may have changed since QEMU started. */
 export async function writeMounts(spec: VmSpec): Promise<void> {
   await ConfinedTree.use(spec.volumePath, (volume) =>
     volume.writeFile(`config/${MOUNTS}`, json(mountsOf(spec)), { uid: NOBODY, gid: NOBODY, mode: 0o400 }),
@@ -74,8 +74,8 @@ export async function writeMounts(spec: VmSpec): Promise<void> {
 }
 
 /**
- * What the agent knows of its host, with `security.guestapi` as it is now: for one that starts later, while QEMU runs on.
- * @returns The same for one that runs. Undefined: the guest was started without it.
+ * Rewrites the agent's host settings with the current `security.guestapi`, for an agent that starts later.
+ * @returns The same settings for a running agent; undefined if the VM was started without an agent.
  */
 export async function writeConnection(spec: VmSpec): Promise<object | undefined> {
   return ConfinedTree.use(spec.volumePath, async (volume) => {
@@ -87,7 +87,7 @@ export async function writeConnection(spec: VmSpec): Promise<object | undefined>
   });
 }
 
-/** @returns Undefined when this server has none: guests run without it, or with the one that they got elsewhere. */
+/** @returns Undefined if this server has no agent. Guests then run without one, or with one from a different server. */
 export async function findAgent(
   agentPath: string,
   { architecture, config }: Pick<VmSpec, 'architecture' | 'config'>,
@@ -114,13 +114,13 @@ export async function whyNoAgent(spec: Pick<VmSpec, 'name' | 'volumePath' | 'con
   return isImportedGuest(spec.config) ? `${step}. An imported disk comes without the agent. ${installAgent(spec.name)}` : step;
 }
 
-/** Made after the package was installed, with its size. Writing it at each start would fill snapshots. */
+/** Whether the copy is newer than the package's file and has its size. Copying at each start would fill snapshots. */
 async function isCopyOf(tree: ConfinedTree, program: string, source: string): Promise<boolean> {
   const [copy, original] = [await tree.stat(program), await stat(source)];
   return copy?.isFile() === true && copy.size === original.size && copy.mtimeMs >= original.ctimeMs;
 }
 
-/** Pure: everything but the agent itself, by its place in the folder. */
+/** Pure: everything but the agent itself, by its place in the directory. */
 export function filesOf(spec: VmSpec, { identity, hostPort }: FolderContent): Readonly<Record<string, string>> {
   return {
     'agent.crt': identity.agent.certificate,
@@ -165,7 +165,7 @@ const mountsOf = (spec: VmSpec): unknown[] =>
     options: ['trans=virtio,msize=33554432', ...(readonly ? ['ro'] : [])],
   }));
 
-/** The agent gives the interfaces with these addresses the names and sizes of packets that they have for the host. */
+/** The agent renames the NICs with these MAC addresses, and sets their MTUs, as configured. */
 const nicsOf = ({ nics }: VmSpec): Record<string, string> =>
   Object.fromEntries(
     nics.map(({ device, name, hwaddr, mtu }) => [

@@ -7,10 +7,10 @@ export interface KeyPair {
   readonly key: string;
 }
 
-/** How host and agent know each other: each has the other's certificate, and no authority. */
+/** Host and agent pin each other's certificate; there is no CA. */
 export interface AgentIdentity {
   readonly agent: KeyPair;
-  /** Of the host, towards this agent only. */
+  /** The host's certificate, for this agent only. */
   readonly host: KeyPair;
 }
 
@@ -31,7 +31,7 @@ export async function readIdentity(volume: ConfinedTree): Promise<AgentIdentity 
   return agent === undefined || host === undefined ? undefined : { agent, host };
 }
 
-/** Before a start: what is missing, wrong or about to expire is made. */
+/** Before a start, replaces certificates that are missing, invalid or about to expire. */
 export async function readOrMakeIdentity(volume: ConfinedTree, make: CertificateMaker, nowMs: number): Promise<AgentIdentity> {
   const usable = async (role: keyof typeof FILES): Promise<KeyPair> => {
     const found = await readPair(volume, FILES[role]);

@@ -1,6 +1,6 @@
 import type { QmpClient } from '../monitor/qmp-client.js';
 
-/** A serial port on which an agent reports its status, and the ring buffer that keeps its last words. */
+/** A serial port on which an agent reports its status, and the ring buffer that keeps its last output. */
 interface AgentPort {
   readonly name: string;
   readonly id: string;

@@ -18,9 +18,9 @@ interface Admission {
 }
 
 /**
- * Takes connections that agents make to their host, at the socket `sock` in a folder: the first line names the instance, then TLS
- * begins, which proves that it is this instance's agent.
- * @returns Ends all of them. @throws Fault `internal` when it cannot listen
+ * Accepts the connections of agents at the socket `sock` in a directory. The first line names the instance, and the TLS handshake after it
+ * proves that the peer is that instance's agent.
+ * @returns A function that closes all of them. @throws Fault `internal` if it cannot listen
  */
 export async function takeGuests(folder: string, admission: Admission): Promise<() => Promise<void>> {
   const path = join(folder, 'sock');
@@ -39,7 +39,7 @@ export async function takeGuests(folder: string, admission: Admission): Promise<
     server.once('error', (cause) => reject(new Fault('internal', `Cannot listen on ${path}: ${cause.message}`, {}, { cause })));
     server.listen(path, resolve);
   });
-  // The vsock process has no rights of its own.
+  // The vsock process is unprivileged.
   await chmod(path, 0o666);
   return () =>
     new Promise((resolve) => {
@@ -66,7 +66,7 @@ function tlsFor({ agent, host }: AgentIdentity, secured: (connection: TLSSocket)
   return server;
 }
 
-/** What follows stays in the stream. */
+/** Reads one line, and leaves the rest in the stream. */
 async function firstLine(socket: Socket): Promise<string> {
   let line = Buffer.alloc(0);
   for (;;) {

@@ -3,7 +3,7 @@
  * udev in place. Names and places are the contract's, since images know them.
  */
 
-/** Starts the agent as soon as the port appears that only virtual machines of Incus have. */
+/** Starts the agent as soon as the port appears that only VMs of Incus have. */
 export const UDEV_RULE = `SYMLINK=="virtio-ports/org.linuxcontainers.incus", TAG+="systemd", ENV{SYSTEMD_WANTS}+="incus-agent.service"
 `;
 
@@ -23,7 +23,7 @@ StartLimitInterval=60
 StartLimitBurst=10
 `;
 
-/** Copies the agent from the host's share or disc into memory: both can be taken away then. */
+/** Copies the agent from the host's share or CD-ROM into memory: both can be taken away then. */
 export const SETUP_SCRIPT = `#!/bin/sh
 set -eu
 own=/run/incus_agent

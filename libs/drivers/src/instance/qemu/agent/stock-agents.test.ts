@@ -96,7 +96,7 @@ test('a missing program is an exit status, as for containers', async () => {
   expect(await (await agents.exec(spec, { ...REQUEST, command: ['nothing'] })).exited).toBe(127);
 });
 
-test('a command whose guest goes away ends with the words of the contract', async () => {
+test('a command whose guest goes away ends with the error text of Incus', async () => {
   await start();
   const session = await agents.exec(spec, { ...REQUEST, command: ['cat'] });
   agents.disconnect(spec);
@@ -142,7 +142,7 @@ test('another server in the guest is not taken for the agent', async () => {
   await impostor.close();
 });
 
-test('a guest may say anything: what makes no sense is an error', async () => {
+test('a malformed response of the agent is an error', async () => {
   await start();
   const unclear = 'The agent in the virtual machine does not answer: what it says cannot be understood';
   for (const answer of ['', '[]', 'null', '{"metadata":{"memory":{"usage":"much"}}}', '{"metadata":{"network":[]}}']) {
@@ -151,7 +151,7 @@ test('a guest may say anything: what makes no sense is an error', async () => {
   }
 });
 
-test('figures have the names of the contract', async () => {
+test('metrics use Incus names', async () => {
   await start();
   guest.answers.set('/1.0/metrics', {
     cpu_seconds_total: [{ cpu: 'cpu0', cpu_seconds_user: 1.5, cpu_seconds_idle: 20 }],
@@ -208,7 +208,7 @@ test('certificates stay over starts, and those that do not work are replaced', a
   expect((await again()).agent.key).not.toBe(next.host.key);
 });
 
-test('the folder has what the agent and its scripts look for', async () => {
+test('the directory has what the agent and its scripts look for', async () => {
   const machine: VmSpec = {
     ...spec,
     config: { 'agent.nic_config': 'true', 'security.guestapi': 'false' },

@@ -22,7 +22,7 @@ import { takeGuests } from './guest-connections.js';
 import { AGENT_SOCKET, endVsock, hasKernelVsock, startVsock, type VsockPaths } from './vsock.js';
 
 export interface AgentPaths extends VsockPaths {
-  /** Folder with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
+  /** Directory with `incus-agent.linux.ARCHITECTURE`; empty takes the agent of the distribution. */
   readonly agentPath: string;
 }
 
@@ -34,7 +34,7 @@ const ANNOUNCE_TRIES = 10;
 
 interface KnownGuest {
   readonly client: AgentClient;
-  /** Changes when a machine that runs gets another pool. */
+  /** Changes when a running VM moves to a different pool. */
   volumePath: string;
 }
 
@@ -72,7 +72,7 @@ export class StockAgents implements GuestAgents {
     for (let tries = 0; tries < ANNOUNCE_TRIES; tries++) {
       if (await this.isReady(spec)) return this.followGuestApi(spec, true);
       await pause(1_000, undefined, { ref: false });
-      // The machine has ended, or its guest has rebooted and read the port itself.
+      // The VM has ended, or its guest has rebooted and read the port itself.
       if (!this.guests.has(spec.key)) return;
     }
   }

@@ -13,11 +13,11 @@ export interface VsockPaths {
   readonly runDir: string;
   readonly logDir: string;
   readonly sidecarPath: string;
-  /** Folder whose socket `sock` takes connections of guests to their host; see {@link startVsock}. */
+  /** Directory whose socket `sock` takes connections of guests to their host; see {@link startVsock}. */
   readonly guestApiFolder: string;
 }
 
-/** In the instance's folder of run files. */
+/** In the instance's run directory. */
 export const AGENT_SOCKET = 'agent';
 const QEMU_SOCKET = 'agent-qemu';
 const RECORD = 'agent-vsock.pid';
@@ -32,9 +32,9 @@ export const hasKernelVsock = (): Promise<boolean> =>
   );
 
 /**
- * Starts the process that stands between the guest's vsock and the host's unix sockets. It ends with QEMU, not with the daemon.
- * What the guest says to the host arrives at the socket of the guest API after a line with the instance's key.
- * @returns The port of the host for the guest, and what QEMU needs.
+ * Starts the process that connects the guest's vsock to the host's Unix sockets. It ends with QEMU, not with the daemon. The guest's
+ * connections arrive at the socket of the guest API, after a line with the instance's key.
+ * @returns The host's port for the guest, and QEMU's devices.
  */
 export async function startVsock(paths: VsockPaths, spec: VmSpec): Promise<Omit<AgentDevices, 'folder'> & { readonly hostPort: number }> {
   await endVsock(paths, spec.key);
@@ -45,9 +45,9 @@ export async function startVsock(paths: VsockPaths, spec: VmSpec): Promise<Omit<
   const inKernel = await hasKernelVsock();
   const cid = guestCid(spec);
   const place = [inKernel ? 'kernel' : 'device', QEMU_SOCKET, AGENT_SOCKET, paths.guestApiFolder, spec.key, String(cid)];
-  // Names of sockets are short, whatever the folder's path.
+  // Names of sockets are short, whatever the directory's path.
   const result = await run([paths.sidecarPath, 'vsock', RECORD, join(logs, 'agent-vsock.log'), ...place], { cwd: folder });
-  if (result.exitCode !== 0) throw new Fault('internal', `Failed to connect the virtual machine's agent: ${result.stderr.trim()}`);
+  if (result.exitCode !== 0) throw new Fault('internal', `Failed to connect the VM's agent: ${result.stderr.trim()}`);
   const process = await recorded(paths, spec.key);
   if (process !== undefined) leaveService(process.pid);
   return {
@@ -74,7 +74,7 @@ async function recorded({ runDir }: Pick<VsockPaths, 'runDir'>, key: string): Pr
   return pid === undefined || startTicks === undefined ? undefined : { pid: Number(pid), startTicks };
 }
 
-/** Below are the hypervisor, the loopback and the host, above is "any". */
+/** Lower CIDs are the hypervisor, loopback and the host; the next one means "any". */
 const [FIRST_CID, CIDS] = [3, 2 ** 32 - 4];
 
 /**

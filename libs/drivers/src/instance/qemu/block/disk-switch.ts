@@ -15,10 +15,7 @@ import { nodeName, otherNode } from '../options/qemu-names.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
 
-/**
- * Disks of a machine that go to another pool of its member while it runs. QEMU writes to both places until it is decided which one
- * stays: they are equal then, and either will do.
- */
+/** Moves the disks of a running VM to a different pool on the same member. QEMU writes to both copies until the daemon chooses one. */
 
 const PREFIX = 'switch_';
 const LOOK_MS = 5;
@@ -32,13 +29,13 @@ interface BlockDevice {
   readonly inserted?: { readonly 'node-name'?: string };
 }
 
-/** A disk and the block node that has it when the machine starts. */
+/** A disk and the block node that has it when the VM starts. */
 interface SwitchedDisk {
   readonly node: string;
   readonly disk: ReadyDisk;
 }
 
-/** @param devices Of the disks in the volume. @throws Fault `invalid` for what cannot go */
+/** @param devices Names of the disks in the volume. @throws Fault `invalid` for a disk that cannot move */
 async function disksToCopy(after: VmSpec, devices: readonly string[]): Promise<readonly SwitchedDisk[]> {
   const [tpm] = after.tpms;
   if (tpm !== undefined) throw invalid(`The instance cannot change its pool while it runs: it has the TPM "${tpm}". Stop it first`);
@@ -90,7 +87,7 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmS
     await Promise.all(targets.map((target) => target.close()));
   }
   for (const join of joinLater) await join();
-  // What the guest has been told is written survives a power cut.
+  // Writes that the guest saw completed must survive a power cut.
   await Promise.all(disks.map(({ disk }) => flushFile(disk.path)));
 }
 
@@ -113,7 +110,7 @@ async function addOtherNode(
   return { device, target };
 }
 
-/** From now on the disks are those of this volume. Does nothing where nothing was copied, also by an earlier daemon. */
+/** Switches the VM to the disks in this volume. Does nothing unless this or an earlier daemon has copied them. */
 export async function settleDisks(monitor: QmpClient, volumePath: string): Promise<void> {
   for (const { device, ready } of await blockJobs(monitor, PREFIX)) {
     const goesThere = ready && device.startsWith(jobOf(volumePath, ''));
@@ -134,7 +131,7 @@ const nodeNames = async (monitor: QmpClient): Promise<readonly string[]> =>
     (node) => node['node-name'] ?? [],
   );
 
-/** A disk that went to another pool has the other of its two names. */
+/** A disk's block node alternates between two names with each move to a different pool. */
 export const currentNode = async (monitor: QmpClient, name: string): Promise<string> => nodeAmong(await nodeNames(monitor), name);
 
 export const nodeAmong = (present: readonly (string | undefined)[], name: string): string =>
@@ -145,7 +142,7 @@ interface FileSet {
   readonly fds: readonly { readonly opaque?: string }[];
 }
 
-/** Files that QEMU was given for a block node that is gone. */
+/** Closes the files that QEMU was given for a removed block node. */
 export async function closeFiles(monitor: QmpClient, node: string): Promise<void> {
   for (const set of await monitor.run<readonly FileSet[]>('query-fdsets'))
     if (set.fds.some(({ opaque }) => opaque === node)) await monitor.run('remove-fd', { 'fdset-id': set['fdset-id'] });

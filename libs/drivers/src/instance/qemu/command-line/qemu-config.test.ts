@@ -4,9 +4,9 @@ import type { QemuPlan } from './qemu-plan.js';
 import { rawArguments } from '../options/raw-options.js';
 
 describe('command line of QEMU', () => {
-  test('the devices, names and places that the stock daemon gives a machine', () => {
+  test('the devices, names and places that the stock daemon gives a VM', () => {
     const found = devices(commandOf(plan()));
-    // The first interface is in the fifth port: images know it as enp5s0.
+    // The first NIC is in the fifth port: images know it as enp5s0.
     expect(found.get('dev-incus_eth0')).toMatchObject({ driver: 'virtio-net-pci', bus: 'qemu_pcie4', addr: '00.0', netdev: 'incus_eth0' });
     expect(found.get('dev-incus_root')).toMatchObject({
       ...{
@@ -27,7 +27,7 @@ describe('command line of QEMU', () => {
     expect([...found.keys()].filter((id) => /^qemu_pcie\d/.test(id))).toHaveLength(5 + 8);
   });
 
-  test('only the disk of its own keeps others away', () => {
+  test('only the root disk is locked', () => {
     const words = commandOf(plan({ disks: [disk('root', { isOwn: true }), disk('shared')] }));
     const nodes = given(words, '-blockdev').map((text) => JSON.parse(text) as Device);
     expect(nodes.filter((node) => 'locking' in node).map((node) => [node['node-name'], node['locking']])).toEqual([
@@ -45,7 +45,7 @@ describe('command line of QEMU', () => {
     expect(sizes({ accelerator: 'kvm', layout, memoryBytes: layout.memoryBytes })).toEqual(['size=1048584K']);
   });
 
-  test('folders, by the program that serves them or by QEMU itself', () => {
+  test('directories, by the program that serves them or by QEMU itself', () => {
     const mount = { source: '/srv/a,b', target: '/a', readonly: true, recursive: false };
     const shares = [
       { spec: { ...mount, device: 'fast' }, socket: 'fast.socket' },
@@ -64,7 +64,7 @@ describe('command line of QEMU', () => {
     expect(options('10.0.2')).toEqual([[], ['user=65534:65534']]);
   });
 
-  test('a saved machine comes back as the same type, with its memory modules in their places', () => {
+  test('a saved VM comes back as the same type, with its memory modules in their places', () => {
     const memorySlots = { roomBytes: 2 ** 30, modules: [{ slot: 0, addr: 2 ** 32, size: 2 ** 27 }] };
     const layout = { ports: 13, topology: { cpus: 1 }, memoryBytes: 2 ** 30, memorySlots, machineType: 'pc-q35-7.2', places: {} };
     const words = commandOf(plan({ disks: [], nics: [] }, { layout, memorySlots }));
@@ -73,7 +73,7 @@ describe('command line of QEMU', () => {
     expect(devices(words).get('qemu_dimm0')).toMatchObject({ driver: 'pc-dimm', slot: '0', addr: `${2 ** 32}` });
   });
 
-  test('an interface on the USB bus takes no port, and a disk gets its I/O thread', () => {
+  test('a NIC on the USB bus takes no port, and a disk gets its I/O thread', () => {
     const words = commandOf(plan({ nics: [nic('eth0', { bus: 'usb' })], disks: [disk('root', { bus: 'virtio-blk', threads: 4 })] }));
     expect(devices(words).get('dev-incus_eth0')).toMatchObject({ driver: 'usb-net', bus: 'qemu_usb.0' });
     expect(devices(words).get('dev-incus_root')).toMatchObject({ bus: 'qemu_pcie4', iothread: 'io-incus_root' });
@@ -87,7 +87,7 @@ describe('command line of QEMU', () => {
     ]);
   });
 
-  test('what boots first', () => {
+  test('the boot order follows boot.priority', () => {
     const specs = { disks: [disk('root'), disk('iso', { kind: 'cdrom', bootPriority: 10 })], nics: [nic('eth0', { bootPriority: 5 })] };
     const found = devices(commandOf(plan(specs)));
     expect(['iso', 'eth0', 'root'].map((name) => found.get(`dev-incus_${name}`)?.['bootindex'])).toEqual(['0', '1', '2']);

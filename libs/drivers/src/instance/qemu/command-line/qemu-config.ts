@@ -19,7 +19,7 @@ import { rawArguments } from '../options/raw-options.js';
 /** A program and its arguments. */
 export type CommandLine = [program: string, ...words: string[]];
 
-/** Sockets of a machine in its run folder, which is QEMU's working directory when it starts. */
+/** Sockets of a VM in its run directory, which is QEMU's working directory when it starts. */
 export const SOCKETS = { monitor: 'qemu.monitor', files: 'qemu.files', console: 'qemu.console', screen: 'qemu.spice' } as const;
 
 /** The command line of one VM as a scriptlet sees it; {@link finishQemu} makes the final one. Pure. */

@@ -11,7 +11,7 @@ import type { ReadyNic } from '../devices/qemu-nics.js';
 import type { ReadyDisk } from '../devices/ready-disk.js';
 import type { ReadyShare } from '../devices/shared-directories.js';
 
-/** Everything the rendering needs besides the instance itself: found out or made by the driver. */
+/** The input of the command line besides the instance: facts about the host, and resources that the driver has created. */
 export interface QemuPlan {
   readonly spec: VmSpec;
   readonly program: string;
@@ -29,7 +29,7 @@ export interface QemuPlan {
   readonly firmware: Firmware | undefined;
   readonly disks: readonly ReadyDisk[];
   readonly nics: readonly ReadyNic[];
-  /** Hardware of the host. */
+  /** PCI passthrough. */
   readonly functions: readonly PassedFunction[];
   readonly shares: readonly ReadyShare[];
   readonly tpm: ReadyTpm | undefined;
@@ -41,6 +41,6 @@ export interface QemuPlan {
   /** Files with strings for the guest's firmware tables. */
   readonly firmwareStrings: readonly string[];
   readonly logFile: string;
-  /** Of the earlier run whose memory it takes over. */
+  /** The layout of the saved or migrated VM that this QEMU resumes. */
   readonly layout: VmLayout | undefined;
 }

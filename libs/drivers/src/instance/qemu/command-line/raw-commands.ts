@@ -10,7 +10,7 @@ interface RawCommand {
   readonly arguments?: Readonly<Record<string, unknown>>;
 }
 
-/** What an operator wants to be done at the stages of a start: commands for QEMU (`raw.qemu.qmp.STAGE`), then what `listener` does. */
+/** Runs the operator's hooks at each stage of a start: the QMP commands of `raw.qemu.qmp.STAGE`, then `listener`. */
 export class OperatorStages {
   /** @param listener Undefined: there are only the commands. */
   constructor(

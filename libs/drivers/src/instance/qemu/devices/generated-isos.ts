@@ -9,23 +9,22 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 /** Programs that write ISO images and take the same options. */
 export const DISC_PROGRAMS = [['genisoimage'], ['mkisofs'], ['xorriso', '-as', 'mkisofs']] as const;
 
-/** Guests look for discs by these labels. */
+/** Guests look for CD-ROMs by these labels. */
 const LABELS = { agent: 'incus-agent', 'cloud-init': 'cidata' } as const;
 
 /**
- * Makes the disc of a disk whose source is `agent:config` or `cloud-init:config`.
- * @param agentFolder What the disc for the agent holds. @returns Its path.
+ * Generates the ISO for a disk whose source is `agent:config` or `cloud-init:config`.
+ * @param agentFolder The content of the agent's ISO. @returns Its path.
  */
 export async function makeIso(
   kind: keyof typeof LABELS,
   { spec, runFolder, agentFolder }: { readonly spec: VmSpec; readonly runFolder: string; readonly agentFolder: string | undefined },
 ): Promise<string> {
   const disc = join(runFolder, `${kind}.iso`);
-  // A guest may still read the one before.
+  // A guest may still be reading the previous ISO.
   await rm(disc, { force: true });
   if (kind === 'agent') {
-    if (agentFolder === undefined)
-      throw new Fault('invalid', 'This server has no agent for virtual machines: remove the disk "agent:config"');
+    if (agentFolder === undefined) throw new Fault('invalid', 'This server has no agent for VMs: remove the disk "agent:config"');
     await writeIso(LABELS.agent, agentFolder, disc);
     return disc;
   }
@@ -55,10 +54,10 @@ export function seedOf({ name, config }: Pick<VmSpec, 'name' | 'config'>): Reado
 async function writeIso(label: string, folder: string, disc: string): Promise<void> {
   for (const program of DISC_PROGRAMS) {
     const result = await ifInstalled(run([...program, '-quiet', '-joliet', '-rock', '-volid', label, '-output', disc, folder]));
-    // Not installed: the next.
+    // Not installed: try the next program.
     if (result === undefined) continue;
     if (result.exitCode === 0) return;
-    throw new Fault('internal', `Failed to make the disc "${label}": ${result.stderr.trim()}`);
+    throw new Fault('internal', `Failed to generate the ISO "${label}": ${result.stderr.trim()}`);
   }
-  throw new Fault('invalid', 'Discs for virtual machines need genisoimage: install the package "genisoimage"');
+  throw new Fault('invalid', 'Generated ISOs need genisoimage: install the package "genisoimage"');
 }

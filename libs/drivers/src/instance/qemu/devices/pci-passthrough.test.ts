@@ -35,7 +35,7 @@ test('a card comes with its other functions, and another daemon gives all of the
   expect(['0', '1'].map((index) => hardware.driverOf(`0000:01:00.${index}`))).toEqual(['amdgpu', 'snd_hda_intel']);
 });
 
-test('neighbours that cannot be kept apart are passed together or not at all', async () => {
+test('functions of one IOMMU group are passed through together or not at all', async () => {
   hardware.pci('0000:02:00.0', { driver: 'e1000e', group: 7 });
   hardware.pci('0000:03:00.0', { driver: 'nvme', group: 7 });
   const [first, second] = [spec('a', 'function', { address: '0000:02:00.0' }), spec('b', 'function', { address: '0000:03:00.0' })];
@@ -44,7 +44,7 @@ test('neighbours that cannot be kept apart are passed together or not at all', a
   expect(await machine('v1').take([first, second])).toHaveLength(2);
 });
 
-test('a network interface is found by its name', async () => {
+test('a NIC is found by its name', async () => {
   hardware.pci('0000:02:00.0', { driver: 'e1000e', group: 7 });
   hardware.link('/sys/class/net/eth1/device', '/sys/bus/pci/devices/0000:02:00.0');
   hardware.file('/sys/class/net/dummy0/address');

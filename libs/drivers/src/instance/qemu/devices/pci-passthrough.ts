@@ -24,21 +24,21 @@ export interface PassedFunction {
   readonly isVga: boolean;
 }
 
-/** What an instance took, as its run folder says. */
+/** A function that a VM took, as recorded in its run directory. */
 interface Taken extends PciFunction {
   readonly device: string;
-  /** Of a shared card, which stays with the host. */
+  /** For a shared card, which stays with the host. */
   readonly part?: string;
-  /** How the card treated a virtual function before. */
+  /** The card's previous settings for a virtual function. */
   readonly settings?: FunctionSettings | undefined;
 }
 
-/** One at a time: two machines must not choose the same function. */
+/** One at a time: two VMs must not choose the same function. */
 const choosing = new SharedLock();
 
 const FILE = 'functions.json';
 
-/** PCI hardware that one machine has. What it takes is noted first, so that the host gets it back whatever happens. */
+/** The PCI passthrough of one VM. Each function is recorded before it is taken, so that the host gets it back after any failure. */
 export class PciPassthrough {
   private readonly functions: PciFunctions;
 
@@ -52,12 +52,12 @@ export class PciPassthrough {
     this.functions = new PciFunctions(tree, kernel);
   }
 
-  /** @throws Fault naming the device. What was taken before stays so: the caller gives it back. */
+  /** @throws Fault naming the device. The caller gives back the functions that were taken before. */
   take(specs: readonly PciSpec[]): Promise<PassedFunction[]> {
     return choosing.exclusive(async () => {
       const passed: PassedFunction[] = [];
       for (const spec of specs) passed.push(...(await named(spec, () => this.takeOne(spec))));
-      // Neighbours may have been passed as well.
+      // Other functions of the IOMMU group may be passed through, too.
       for (const spec of specs)
         for (const { device, source } of passed)
           if (device === spec.device && 'address' in source) await named(spec, () => this.functions.requireApart(source.address));
@@ -79,7 +79,7 @@ export class PciPassthrough {
       else {
         await this.functions.giveBack(one);
         if (one.settings !== undefined) await this.cards.restore(one.settings);
-        // There still is one where the function was set aside for virtual machines.
+        // There still is one where the function was set aside for VMs.
         await ifPresent(chown(await this.groupFile(one.address), 0, 0));
       }
     }
@@ -107,7 +107,7 @@ export class PciPassthrough {
     return addresses.map((address, index) => ({ device, index, source: { address }, isVga: isVga && index === 0 }));
   }
 
-  /** Address of the function that is meant. */
+  /** The PCI address of the configured function. */
   private async chosen({ kind, wanted }: PciSpec): Promise<string> {
     if (kind === 'function') return longAddress(wanted['address'] ?? '');
     if (kind === 'interface') return this.behindInterface(wanted['parent'] ?? '');
@@ -178,7 +178,7 @@ async function takenBy(file: string): Promise<Taken[]> {
 
 const noCard = (): Error => invalid('No graphics card of the host matches: see "incus info --resources"');
 
-/** Of the card that has most left: functions that nothing uses have no driver. */
+/** Chooses from the card with the most free functions. A free function has no driver. */
 function freeFunction(cards: readonly ResourcesGpuCard[]): string {
   if (cards.length === 0) throw noCard();
   const free = cards.map(({ sriov }) => (sriov?.vfs ?? []).filter(({ driver, pci_address }) => !driver && pci_address !== undefined));

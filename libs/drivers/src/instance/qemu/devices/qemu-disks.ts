@@ -5,7 +5,7 @@ import type { ReadyDisk } from './ready-disk.js';
 import { deviceId, nodeName, otherNode, serialOf } from '../options/qemu-names.js';
 import type { DeviceMatch } from '../../guest-reports.js';
 
-/** What holds the data of a disk. */
+/** The block node with the data of a disk. */
 export function diskNode({ spec, path, isBlockDevice, canBypassCache }: ReadyDisk): QemuObject {
   const isDirect = spec.cache === 'none' && canBypassCache;
   return {
@@ -32,7 +32,7 @@ export const isReadonly = ({ readonly, kind }: DiskSpec): boolean => readonly ||
 /** Whether the disk has a PCI Express port of its own. */
 export const needsPort = ({ bus }: DiskSpec): boolean => bus === 'virtio-blk' || bus === 'nvme';
 
-/** What the guest sees. @param address For those that {@link needsPort}. */
+/** The disk's device in the guest. @param address For disks that {@link needsPort}. */
 export function diskDevice(disk: DiskSpec, bootIndex: number | undefined, address: PcieAddress | undefined): QemuObject {
   const { device, bus, kind, threads, wwn } = disk;
   const id = deviceId(device);

@@ -37,7 +37,7 @@ export function nicNetdev({ spec, tap, queues, isInKernel }: ReadyNic): QemuObje
   return { ...base, fds: tap.fds.join(':'), ...(tap.vhostfds === undefined ? {} : { vhostfds: tap.vhostfds.join(':') }) };
 }
 
-/** What the guest sees. @param address Undefined on the USB bus. */
+/** The NIC's device in the guest. @param address Undefined on the USB bus. */
 export function nicDevice(
   { spec, queues }: Pick<ReadyNic, 'spec' | 'queues'>,
   bootIndex: number | undefined,

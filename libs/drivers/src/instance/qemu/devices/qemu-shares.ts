@@ -5,10 +5,10 @@ import { deviceId, nodeName, shareTag } from '../options/qemu-names.js';
 import { chardev, device, listed, type Words } from '../options/qemu-options.js';
 import type { ReadyShare } from './shared-directories.js';
 
-/** Of QEMU's connection to the program that serves the folder. */
+/** The id of QEMU's connection to virtiofsd. */
 export const shareChardev = nodeName;
 
-/** A folder of the host as a device of the guest, which mounts it by its tag. */
+/** A directory of the host as a device of the guest, which mounts it by its tag. */
 export const shareDevice = (name: string, address: PcieAddress, tag = shareTag(name)): QemuObject => ({
   ...{ driver: 'vhost-user-fs-pci', id: deviceId(name), tag, chardev: shareChardev(name) },
   ...address,

@@ -8,14 +8,14 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 /** A disk with what the driver found out about its source. */
 export interface ReadyDisk {
   readonly spec: DiskSpec;
-  /** Of the host, or a descriptor that QEMU was given. */
+  /** A path on the host, or a descriptor that QEMU was given. */
   readonly path: string;
   readonly isBlockDevice: boolean;
-  /** The file system can do without the host's cache. */
+  /** The file system supports `O_DIRECT`. */
   readonly canBypassCache: boolean;
 }
 
-/** @param made Where the driver has put what it made. @throws Fault naming the device */
+/** @param made The path of a generated ISO. @throws Fault naming the device */
 export async function readyDisk(spec: DiskSpec, made?: string): Promise<ReadyDisk> {
   const path = made ?? ('path' in spec.source ? spec.source.path : undefined);
   if (path === undefined) throw new Fault('invalid', `Device "${spec.device}" cannot be added while the instance runs`);
@@ -28,7 +28,7 @@ export async function readyDisk(spec: DiskSpec, made?: string): Promise<ReadyDis
   return { spec, path, isBlockDevice: found.isBlockDevice(), canBypassCache: canBypassCache(path) };
 }
 
-/** Some file systems, such as tmpfs, cannot do without the cache. */
+/** Some file systems, such as tmpfs, refuse `O_DIRECT`. */
 function canBypassCache(path: string): boolean {
   try {
     closeSync(openSync(path, constants.O_RDONLY | constants.O_DIRECT));

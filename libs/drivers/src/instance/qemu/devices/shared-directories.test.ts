@@ -11,7 +11,7 @@ test('both kinds of virtiofsd get the cache mode and the threads', () => {
   );
 });
 
-test('9p stands in for a missing virtiofsd, unless the folder needs that', () => {
+test('9p stands in for a missing virtiofsd, unless the directory needs that', () => {
   expect([isBy9p({}, true), isBy9p({}, false), isBy9p({ bus: '9p' }, true)]).toEqual([false, true, true]);
   for (const folder of [{ bus: 'virtiofs' }, { owners: [] }, { made: { kind: 'part', directory: '/a', path: 'b' } }] as const)
     expect(isBy9p(folder, false)).toBe(false);

@@ -9,7 +9,7 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 
-/** The program that serves a folder of the host to a guest, in the places of distributions. */
+/** The paths of virtiofsd in the distributions. */
 const PLACES = ['/usr/libexec/virtiofsd', '/usr/lib/qemu/virtiofsd', '/usr/lib/virtiofsd', '/usr/bin/virtiofsd'];
 
 export const findVirtiofsd = (): string | undefined => PLACES.find(existsSync);
@@ -17,14 +17,14 @@ export const findVirtiofsd = (): string | undefined => PLACES.find(existsSync);
 /** QEMU's own, until 7.2, takes its options in another form. */
 const OF_QEMU = '/usr/lib/qemu/virtiofsd';
 
-/** A folder that can be given to the guest. */
+/** A directory that can be given to the guest. */
 export interface ReadyShare {
   readonly spec: ShareSpec;
-  /** Where the program that serves it listens, in the instance's run folder. Undefined: QEMU serves it itself. */
+  /** The socket of its virtiofsd, in the VM's run directory. Undefined if QEMU serves it by 9p. */
   readonly socket: string | undefined;
 }
 
-/** Starts a program for each folder. @throws Fault naming the device */
+/** Starts virtiofsd for each shared directory. @throws Fault naming the device */
 export async function serveDirectories(helpers: HelperProcesses, mounts: readonly ShareSpec[]): Promise<ReadyShare[]> {
   const shares: ReadyShare[] = [];
   for (const mount of mounts) {
@@ -55,13 +55,13 @@ function requireFolder({ device, made, bus, owners }: ShareSpec): void {
   if (made !== undefined && bus === '9p') throw notImplemented(`io.bus=9p for a part of a folder or volume (device "${device}")`);
 }
 
-/** @returns Where it listens, in the instance's run folder. */
+/** @returns Where it listens, in the instance's run directory. */
 export async function serveDirectory(helpers: HelperProcesses, spec: ShareSpec): Promise<string> {
   const { device } = spec;
   requireFolder(spec);
   const program = findVirtiofsd();
   if (program === undefined)
-    throw new Fault('invalid', `Device "${device}" needs virtiofsd to share a folder: install the package "virtiofsd"`);
+    throw new Fault('invalid', `Device "${device}" needs virtiofsd to share a directory: install the package "virtiofsd"`);
   const command = (socket: string): [string, ...string[]] => {
     const served = spec.made === undefined ? spec.source : join(helpers.folder, `${socket}.shared`);
     return withRights(spec, served, helpers.sidecarPath, [program, ...optionsOf(program, socket, { ...spec, source: served })]);
@@ -92,8 +92,8 @@ function mapOf(owners: readonly IdRange[], wanted: 'uid' | 'gid'): string {
 }
 
 /**
- * The program sees what it serves through a mount of its own, which the guest cannot get around: read-only where the folder is, with
- * the guest's owners, and without a way out when it is a part of something.
+ * virtiofsd serves a mount of its own, which the guest cannot bypass: read-only if configured, with the guest's id map, and confined to the
+ * subdirectory if only one is shared.
  */
 function withRights(
   { readonly, made, owners }: ShareSpec,

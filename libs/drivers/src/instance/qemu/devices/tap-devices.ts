@@ -8,10 +8,7 @@ import type { VmNicSpec } from '../../spec/nic.js';
 import { placingLines, runHostCommands } from '../../nics/host-interface.js';
 import { ignoreRouters } from '../../../host/forwarding.js';
 
-/**
- * Host sides of a virtual machine's interfaces: tap devices, or for macvlan one more address of its parent with a device file.
- * They stay when QEMU ends, and are removed by name.
- */
+/** The host sides of a VM's NICs: tap devices, or macvtap devices for `nictype=macvlan`. They outlive QEMU, and are removed by name. */
 export async function makeTap(nic: VmNicSpec, name: string, queues: number): Promise<void> {
   const mtu = nic.mtu === undefined ? [] : [`link set ${name} mtu ${nic.mtu}`];
   const isMacvlan = nic.kind === 'macvlan';
@@ -30,7 +27,7 @@ export async function removeTaps(names: readonly string[]): Promise<void> {
 }
 
 const TUNSETIFF = 0x400454ca;
-/** Whole Ethernet frames without a header of the kernel's, but with one that lets guest and host leave out checksums. */
+/** Ethernet frames without packet information, but with the virtio header that allows checksum offload. */
 const TAP_FLAGS = 0x0002 | 0x1000 | 0x4000;
 const MULTI_QUEUE = 0x0100;
 /** `struct ifreq`: a name of up to 16 bytes, then the flags. */

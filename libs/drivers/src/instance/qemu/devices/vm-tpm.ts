@@ -14,17 +14,17 @@ import { deviceId, shortId } from '../options/qemu-names.js';
 import { chardev, device as deviceWords, listed, type Words } from '../options/qemu-options.js';
 import { giveToQemu } from '../host/qemu-user.js';
 
-/** A TPM whose program runs. */
+/** A TPM whose swtpm runs. */
 export interface ReadyTpm {
   readonly device: string;
-  /** Of QEMU's connection to it. */
+  /** The descriptor of QEMU's connection to swtpm. */
   readonly descriptor: number;
 }
 
 const folderOf = (volumePath: string, device: string): string => join(volumePath, `tpm.${encodeURIComponent(device)}`);
 const arriving = (folder: string): string => `${folder}.arriving`;
 
-/** What arrived with a machine that moved here while it ran takes the place of what the other member had. Safe to repeat. */
+/** After a live migration, replaces the copied TPM state by the state that arrived with the memory. Safe to repeat. */
 export async function keepArrivedTpm({ tpms, volumePath }: Pick<VmSpec, 'tpms' | 'volumePath'>): Promise<void> {
   for (const device of tpms) {
     const folder = folderOf(volumePath, device);
@@ -36,9 +36,8 @@ export async function keepArrivedTpm({ tpms, volumePath }: Pick<VmSpec, 'tpms' |
 }
 
 /**
- * Starts the program behind a machine's TPM. It keeps its secrets with the instance, and has no rights but to that folder: it gets
- * a socket that is connected already.
- * @param isArriving The other member still has the secrets in use, and locked: these come with the machine's memory.
+ * Starts swtpm for a VM. Its state is in the VM's volume, and it can access only that directory: it gets a connected socket.
+ * @param isArriving The source still has the state locked; it arrives with the VM's memory.
  * @returns The socket for QEMU, which the caller closes. @throws Fault naming the device
  */
 export async function serveTpm(
@@ -48,7 +47,7 @@ export async function serveTpm(
 ): Promise<Socket | undefined> {
   const [device, second] = tpms;
   if (device === undefined) return undefined;
-  if (second !== undefined) throw new Fault('invalid', `A virtual machine has one TPM: remove device "${second}"`);
+  if (second !== undefined) throw new Fault('invalid', `A VM has one TPM: remove device "${second}"`);
   if ((await ifInstalled(run(['swtpm', '--version']))) === undefined)
     throw new Fault('invalid', `Device "${device}" needs swtpm: install the package "swtpm"`);
   const kept = folderOf(volumePath, device);
@@ -56,7 +55,7 @@ export async function serveTpm(
   const folder = isArriving ? arriving(kept) : kept;
   await mkdir(folder, { recursive: true, mode: 0o700 });
   // An imported volume may hold a link here, and files of root: stock servers run swtpm as root.
-  if (!(await lstat(folder)).isDirectory()) throw new Fault('invalid', `The state of TPM "${device}" is not a folder`);
+  if (!(await lstat(folder)).isDirectory()) throw new Fault('invalid', `The state of TPM "${device}" is not a directory`);
   await giveToQemu(folder);
   const { own, other } = await socketPair(runFolder, { areForOthers: true });
   try {

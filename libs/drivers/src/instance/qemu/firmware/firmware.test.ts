@@ -57,6 +57,6 @@ const SMALL = '/usr/share/OVMF/OVMF_VARS.ms.fd';
     expect(readFileSync(join(folder, name), 'latin1').slice(0, 12)).toBe('boot entries');
 });
 
-test('a machine that asks for Secure Boot does not boot by BIOS', async () => {
+test('a VM that asks for Secure Boot does not boot by BIOS', async () => {
   await expect(prepareFirmware(spec({ 'security.csm': 'true' }))).rejects.toThrow('set security.secureboot=false');
 });

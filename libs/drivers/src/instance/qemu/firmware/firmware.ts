@@ -20,7 +20,7 @@ import {
 import { readVariables, withVariables } from './nvram/variable-store.js';
 import { bringsFirmware, rawArguments } from '../options/raw-options.js';
 
-/** What a machine runs before its disk. `nvram` keeps the settings of UEFI. */
+/** What a VM runs before its disk. `nvram` keeps the settings of UEFI. */
 export type Firmware =
   | { readonly kind: 'uefi'; readonly code: string; readonly nvram: string }
   | { readonly kind: 'bios'; readonly code: string };

@@ -11,7 +11,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 export type DevicePlace = { readonly bus: string } | { readonly scsiId: number };
 
 /**
- * What a machine was like when its memory was saved, as far as its configuration does not say it. Devices come and go while a guest
+ * What a VM was like when its memory was saved, as far as its configuration does not say it. Devices come and go while a guest
  * runs: QEMU takes the memory back only with each in its old place.
  */
 export interface VmLayout extends SavedDevices {
@@ -30,7 +30,7 @@ export interface VmLayout extends SavedDevices {
 
 const count = z.int().nonnegative();
 
-/** A saved machine may come with a backup: nothing in it may add an option to QEMU's command line. */
+/** A saved VM may come with a backup: nothing in it may add an option to QEMU's command line. */
 export const LayoutSchema: z.ZodType<VmLayout> = SavedDevicesSchema.extend({
   hardware: GuestHardwareSchema.optional(),
   ports: count.max(255),
@@ -83,7 +83,7 @@ export async function layoutOf(monitor: QmpClient): Promise<VmLayout> {
   };
 }
 
-/** @throws Fault for a device that the saved machine did not have */
+/** @throws Fault for a device that the saved VM did not have */
 export function placeIn(layout: VmLayout, id: string): DevicePlace {
   const place = layout.places[id];
   if (place !== undefined) return place;

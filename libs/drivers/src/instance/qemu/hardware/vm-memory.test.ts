@@ -5,7 +5,7 @@ const GIB = 2 ** 30;
 const room = (config: Record<string, string>, addressBits = 46): number =>
   (slotsFor({ config }, { memoryBytes: 32 * GIB, addressBits })?.roomBytes ?? 0) / GIB;
 
-test('memory can grow to that of the host, as far as the processor has addresses', () => {
+test('memory can grow to that of the host, as far as the CPU has addresses', () => {
   expect([room({}), room({}, 36), room({ 'limits.memory': '40GiB' })]).toEqual([31, 15, 0]);
 });
 

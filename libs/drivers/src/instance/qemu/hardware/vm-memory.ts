@@ -15,7 +15,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 
 const MIB = 2 ** 20;
 
-/** Memory of a virtual machine without `limits.memory`. */
+/** Memory of a VM without `limits.memory`. */
 const DEFAULT_MEMORY = '1GiB';
 
 /** Linux takes new memory in blocks of this size, and of up to the larger one where it booted with 64 GiB or more. */
@@ -42,7 +42,7 @@ export interface MemorySlots {
 export const memoryOf = ({ config }: Pick<VmSpec, 'config'>, { memoryBytes }: Pick<QemuHost, 'memoryBytes'>): number =>
   parseMemoryLimit(config['limits.memory'] || DEFAULT_MEMORY, memoryBytes) ?? 0;
 
-/** For a machine that boots, by `limits.memory.hotplug`. @returns Undefined: its memory cannot grow. @throws Fault `invalid` */
+/** For a VM that boots, by `limits.memory.hotplug`. @returns Undefined: its memory cannot grow. @throws Fault `invalid` */
 export function slotsFor(spec: Pick<VmSpec, 'config'>, host: Pick<QemuHost, 'memoryBytes' | 'addressBits'>): MemorySlots | undefined {
   const { 'limits.memory.hotplug': limit = '', 'image.os': system = '' } = spec.config;
   const bytes = memoryOf(spec, host);
@@ -76,7 +76,7 @@ export const moduleDevice = (slot: number): QemuObject => ({
   slot,
 });
 
-/** What a running machine has. */
+/** What a running VM has. */
 export async function presentMemory(monitor: QmpClient): Promise<{ readonly bootBytes: number; readonly slots: MemorySlots | undefined }> {
   const [{ size, 'max-size': most = size }, devices] = await Promise.all([
     monitor.run<{ readonly size: number; readonly 'max-size'?: number }>('qom-get', { path: '/machine', property: 'memory' }),
@@ -99,7 +99,7 @@ export async function setMemory(monitor: QmpClient, spec: Pick<VmSpec, 'config'>
   if (bytes > bootBytes + plugged) {
     const most = Math.floor((bootBytes + (modules.length < MEMORY_SLOTS ? roomBytes : plugged)) / MIB);
     if (bytes > most * MIB)
-      throw invalid(`The virtual machine can have at most ${most}MiB of memory while it runs: stop it first. See limits.memory.hotplug`);
+      throw invalid(`The VM can have at most ${most}MiB of memory while it runs: stop it first. See limits.memory.hotplug`);
     await addModule(monitor, spec, modules.length, roundUp(bytes - bootBytes - plugged, blockBytesFor(bootBytes)));
   }
   await monitor.run('balloon', { value: bytes });
@@ -137,7 +137,7 @@ async function addModule(monitor: QmpClient, spec: Pick<VmSpec, 'config'>, slot:
     await monitor.run('object-add', { ...memoryObject(spec, id, size), ...binding });
     undo.add('release the memory', remove);
     await monitor.run('device_add', { ...moduleDevice(slot), node }).catch((cause: Error) => {
-      throw new Fault('invalid', `The virtual machine takes no more memory while it runs: stop it first. ${cause.message}`, {}, { cause });
+      throw new Fault('invalid', `The VM takes no more memory while it runs: stop it first. ${cause.message}`, {}, { cause });
     });
   });
 }

@@ -16,7 +16,7 @@ export interface Helper {
   readonly device: string;
   /** What it does, for when that fails. */
   readonly purpose: string;
-  /** @param socket Where it is to listen, in the folder that it is started in. */
+  /** @param socket Where it is to listen, in the directory that it is started in. */
   readonly command: (socket: string) => readonly [string, ...string[]];
 }
 
@@ -24,9 +24,9 @@ interface NotedHelper extends ProcessIdentity {
   readonly device: string;
 }
 
-/** The programs beside one machine's QEMU. They are noted, so that those of a start that failed are found. */
+/** The programs beside one VM's QEMU. They are noted, so that those of a start that failed are found. */
 export class HelperProcesses {
-  /** The machine's folder of run files, in which they are started. */
+  /** The VM's run directory, in which they are started. */
   readonly folder: string;
   readonly sidecarPath: string;
   readonly confinement: VmConfinement;
@@ -39,7 +39,7 @@ export class HelperProcesses {
     this.file = join(this.folder, 'helpers.json');
   }
 
-  /** @returns Its socket, in the machine's folder of run files. @throws Fault naming the device */
+  /** @returns Its socket, in the VM's run directory. @throws Fault naming the device */
   async start({ device, purpose, command }: Helper): Promise<string> {
     const socket = this.socketOf(device);
     await rm(join(this.folder, socket), { force: true });
@@ -88,7 +88,7 @@ export class HelperProcesses {
     await this.note(helpers.filter((helper) => !isOver(helper) && isRunning(helper)));
   }
 
-  /** Not the same in two folders: QEMU's own virtiofsd keeps a lock for each name, whatever folder the socket is in. */
+  /** Not the same in two directories: QEMU's own virtiofsd keeps a lock for each name, whatever directory the socket is in. */
   private socketOf(device: string): string {
     return `fs-${createHash('sha256').update(`${this.folder}/${device}`).digest('hex').slice(0, 16)}`;
   }

@@ -8,14 +8,14 @@ import { installAdvice, packageName } from '../../../host/packages.js';
 import { run } from '../../../host/process.js';
 import { firmwareBuilds, firmwarePackage } from '../firmware/firmware-builds.js';
 
-/** What this host offers to virtual machines. */
+/** What this host offers to VMs. */
 export interface QemuHost {
-  /** Kernel name of the processors, which guests have as well. */
+  /** Kernel name of the CPUs, which guests have as well. */
   readonly architecture: string;
   readonly program: string;
   /** Empty where QEMU is missing. */
   readonly version: string;
-  /** Why virtual machines cannot run; empty when they can. */
+  /** Why VMs cannot run; empty when they can. */
   readonly reason: string;
   readonly accelerator: 'kvm' | 'tcg';
   readonly hasSpice: boolean;
@@ -35,10 +35,10 @@ export interface QemuHost {
 const KERNEL_NAMES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 const PACKAGES: Readonly<Record<string, string>> = { x86_64: 'qemu-system-x86', aarch64: 'qemu-system-arm' };
 
-/** With JSON for devices and network interfaces. */
+/** With JSON for devices and NICs. */
 const OLDEST = 7.2;
 
-/** Of an emulated processor. */
+/** Of an emulated CPU. */
 const ADDRESS_BITS = 40;
 
 /** A best-effort probe: whatever keeps the daemon from opening the device, VMs run without it. */
@@ -48,7 +48,7 @@ const isUsable = (path: string): Promise<boolean> =>
     () => false,
   );
 
-/** Some hosts have the device without a processor that virtualizes: there it runs prepared Linux kernels, and no firmware. */
+/** Some hosts have the device without a CPU that virtualizes: there it runs prepared Linux kernels, and no firmware. */
 async function hasKvm(cpuInfo: string): Promise<boolean> {
   if (!(await isUsable('/dev/kvm'))) return false;
   return process.arch !== 'x64' || /^flags\s*:.* (vmx|svm)\b/m.test(cpuInfo);

@@ -5,7 +5,7 @@ import { NOBODY } from '../../../host/process.js';
 /** The user and group of QEMU once it has opened its files. */
 export const QEMU_USER = `${NOBODY}:${NOBODY}`;
 
-/** Gives a folder with its files to that user. Links in it are left alone. */
+/** Gives a directory with its files to that user. Links in it are left alone. */
 export async function giveToQemu(folder: string): Promise<void> {
   await lchown(folder, NOBODY, NOBODY);
   const entries = await readdir(folder, { withFileTypes: true });

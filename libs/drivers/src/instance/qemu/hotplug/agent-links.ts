@@ -9,7 +9,7 @@ import type { RunningVm } from '../process/running-vm.js';
 
 const LOOK_MS = 100;
 
-/** Keeps host and agent connected while a machine is saved, restored and moved. */
+/** Keeps host and agent connected while a VM is saved, restored and moved. */
 export class AgentLinks {
   constructor(
     private readonly paths: QemuPaths,
@@ -18,7 +18,7 @@ export class AgentLinks {
 
   isUp(machine: RunningVm, spec: VmSpec): Promise<boolean> {
     return machine.hasAgent(async () => {
-      // A daemon that died while it saved the machine has left it without the device.
+      // A daemon that died while it saved the VM has left it without the device.
       await this.plug(machine, spec);
       return (await this.agents?.isReady(spec)) ?? false;
     });

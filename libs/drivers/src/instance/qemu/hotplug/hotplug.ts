@@ -53,7 +53,7 @@ function nodeOf(nodes: readonly BlockNode[], device: string): BlockNode | undefi
   return nodes.find((node) => node['node-name'] === name);
 }
 
-/** Devices of a running guest. Files are opened here and handed over: QEMU has no rights to open them. */
+/** Adds and removes the devices of a running guest. QEMU has no rights to open files, so it gets descriptors. */
 export class Hotplug {
   /** @param hasVhostNet The host's kernel can move packets itself. @param config Of the instance, for `volatile.DEVICE.bus`. */
   constructor(
@@ -148,18 +148,18 @@ export class Hotplug {
     }
   }
 
-  /** Tells the guest whether the cable of an interface is plugged in. */
+  /** Tells the guest whether the cable of a NIC is plugged in. */
   async setLink({ device, isDisconnected = false }: VmNicSpec): Promise<void> {
     await this.monitor.run('set_link', { name: netdevId(device), up: !isDisconnected });
   }
 
-  /** Also one that was added half-way. */
+  /** Also removes a NIC that was added half-way. */
   async removeNic(device: string): Promise<void> {
     await this.removeDevice(device);
     await this.monitor.run('netdev_del', { id: netdevId(device) }).catch(ignoreMissing);
   }
 
-  /** By QEMU's id, also those that have been pulled out. */
+  /** The attached USB devices by QEMU's id, including those that were unplugged from the host. */
   async usbDevices(): Promise<string[]> {
     return (await this.entries(PLUGGED)).filter(({ type }) => type === 'child<usb-host>').map(({ name }) => name);
   }
@@ -174,7 +174,7 @@ export class Hotplug {
     }
   }
 
-  /** Also one that was added half-way. */
+  /** Also removes a device that was added half-way. */
   async removeUsb(id: string): Promise<void> {
     await this.unplug(id, 'The guest does not let go of a USB device');
     await this.removeFile(id);
@@ -184,24 +184,24 @@ export class Hotplug {
     await this.addDevice(functionDevice(passed, undefined, await this.freePort(passed.device)));
   }
 
-  /** Also one that was added half-way. */
+  /** Also removes a device that was added half-way. */
   removeFunction(device: string): Promise<void> {
     return this.removeDevice(device);
   }
 
-  /** @param server A connection to the program that serves the folder, which this closes. */
+  /** @param server A connection to the program that serves the directory, which this closes. */
   async addShare(device: string, server: Socket): Promise<void> {
     await this.addChardev(shareChardev(device), server);
     await this.addDevice(shareDevice(device, await this.freePort(device)));
   }
 
-  /** Also one that was added half-way. */
+  /** Also removes a share that was added half-way. */
   async removeShare(device: string): Promise<void> {
     await this.removeDevice(device);
     await this.removeChardev(shareChardev(device));
   }
 
-  /** @param connect Makes connections to the programs behind them. */
+  /** @param connect Connects to the process that serves a device. */
   async addAgent({ chardevs, devices }: AgentDevices, connect: (socket: string) => Promise<Socket>): Promise<void> {
     for (const { id, path } of chardevs) {
       // A daemon that died in between has left it without its device.
@@ -228,7 +228,7 @@ export class Hotplug {
     return found;
   }
 
-  /** @param server Closed here: QEMU has one of its own then. */
+  /** @param server Closed here, once QEMU has its own descriptor. */
   private async addChardev(id: string, server: Socket): Promise<void> {
     try {
       await this.monitor.runWith(descriptorOf(server), 'getfd', { fdname: id });
@@ -300,7 +300,7 @@ export class Hotplug {
     await this.removeFile(name);
   }
 
-  /** An open file that {@link give} gave. */
+  /** Makes QEMU close a file from {@link give}. */
   private removeFile(name: string): Promise<void> {
     return closeFiles(this.monitor, name);
   }
@@ -319,7 +319,7 @@ export class Hotplug {
   }
 }
 
-/** What is to go may never have come. */
+/** Ignores QEMU's error for an object that was never added. */
 function ignoreMissing(error: unknown): void {
   if (!(error instanceof Fault) || error.detail['class'] !== 'DeviceNotFound') throw error;
 }

@@ -4,7 +4,7 @@ import { setCpus } from './live-limits.js';
 import type { QemuHost } from '../host/qemu-host.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 
-/** A guest that booted with two processors, and has no place for a third. */
+/** A guest that booted with two CPUs, and has no place for a third. */
 function guest(): { readonly monitor: QmpClient; readonly removed: string[] } {
   const removed: string[] = [];
   const answers: Readonly<Record<string, unknown>> = {
@@ -25,7 +25,7 @@ const spec = (limit: string): VmSpec => ({ id: 1, architecture: 'x86_64', config
 const host = (accelerator: QemuHost['accelerator']): QemuHost =>
   ({ accelerator, cpus: [0, 1], numaNodes: new Map() }) as unknown as QemuHost;
 
-test('the last processor goes, but waits for the next start where it is emulated', async () => {
+test('the last CPU goes, but waits for the next start where it is emulated', async () => {
   const [real, emulated] = [guest(), guest()];
   await setCpus(real.monitor, spec('1'), host('kvm'));
   expect(real.removed).toEqual(['/machine/unattached/device[2]']);
@@ -33,6 +33,6 @@ test('the last processor goes, but waits for the next start where it is emulated
   expect(emulated.removed).toEqual([]);
 });
 
-test('more processors than there are places for are refused', async () => {
+test('more CPUs than there are places for are refused', async () => {
   await expect(setCpus(guest().monitor, spec('3'), host('kvm'))).rejects.toThrow('Cannot allocate more CPUs than available: 2');
 });

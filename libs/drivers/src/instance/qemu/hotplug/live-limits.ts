@@ -14,7 +14,7 @@ import type { QemuHost } from '../host/qemu-host.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import type { RunningVm } from '../process/running-vm.js';
 
-/** A place for a processor: filled when it has a path. */
+/** A CPU slot, which is filled if it has a path. */
 interface CpuPlace {
   readonly type: string;
   readonly props: Readonly<Record<string, number>>;
@@ -49,7 +49,7 @@ async function plugCpus(monitor: QmpClient, wanted: number, host: QemuHost): Pro
     throw new Fault('invalid', `Cannot allocate more CPUs than available: ${places.length} while the instance runs. Stop it for more`);
   const present = places.filter((place) => place['qom-path'] !== undefined);
   const free = places.filter((place) => place['qom-path'] === undefined);
-  // QEMU 7.2 hangs when a processor goes that it emulates.
+  // QEMU 7.2 hangs when an emulated CPU is removed.
   const canRemove = host.accelerator === 'kvm';
   const removable = canRemove ? present.toReversed() : [];
   for (const { type, props } of free.slice(0, Math.max(0, wanted - present.length)))
@@ -67,7 +67,7 @@ export async function limitDisk(monitor: QmpClient, { device, limits }: DiskSpec
   await monitor.run('block_set_io_throttle', { id, ...throttleOf(limits) });
 }
 
-/** What QEMU has no options for. */
+/** Applies the limits that QEMU's command line cannot set. */
 export async function setFirstLimits({ monitor, process }: RunningVm, spec: VmSpec, host: QemuHost): Promise<void> {
   for (const disk of spec.disks) if (isLimited(disk.limits)) await limitDisk(monitor, disk);
   if (spec.config['limits.disk.priority']) await setDiskPriority(process.pid, spec);
@@ -105,7 +105,7 @@ export async function changeLimits(
   await follow(['limits.cpu', 'limits.cpu.nodes'], (spec) => setCpus(monitor, spec, host));
 }
 
-/** One of the host's for each of the guest's, where `limits.cpu` names them; else any of them. */
+/** Pins each vCPU to its host CPU if `limits.cpu` is a set, and unpins them otherwise. */
 async function pinCpus(monitor: QmpClient, pins: readonly Pin[] | undefined, hostCpus: readonly number[]): Promise<void> {
   for (const [index, thread] of (await pluggedCpus(monitor)).entries()) {
     const own = pins === undefined ? hostCpus : [pins[index % pins.length]?.cpu ?? 0];

@@ -10,18 +10,18 @@ import { usbId } from '../devices/qemu-passthrough.js';
 
 type Hardware = Pick<VmSpec, 'usbs' | 'pcis' | 'nics'>;
 
-/** A machine that runs, or is about to. */
+/** A VM that runs, or is about to. */
 export interface RunningHardware {
   readonly live: Hotplug;
   readonly functions: PciPassthrough;
   readonly pid: number;
 }
 
-/** What devices on the host's PCI bus read and write stays in memory: all of the guest's, whatever limit QEMU has from us. */
+/** PCI passthrough pins all of the guest's memory for DMA, so this lifts QEMU's limit of locked memory. */
 export const lockMemory = async (pid: number): Promise<void> =>
   void (await runOk(['prlimit', '--pid', String(pid), '--memlock=unlimited:unlimited']));
 
-/** Gives a running guest hardware of the host, and takes it away. */
+/** Adds and removes passthrough devices of a running guest. */
 export async function changeHardware(
   { live, functions, pid }: RunningHardware,
   before: Hardware,
@@ -54,7 +54,7 @@ export async function changeHardware(
   }
 }
 
-/** Goes by what the guest has: devices come and go while no daemon looks. */
+/** Compares with the guest's actual devices, which may have changed while no daemon ran. */
 async function followUsb(live: Hotplug, wanted: readonly UsbSpec[]): Promise<void> {
   const present = await live.usbDevices();
   for (const id of present) if (!wanted.some((usb) => usbId(usb) === id)) await live.removeUsb(id);

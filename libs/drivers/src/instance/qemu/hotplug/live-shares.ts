@@ -7,7 +7,7 @@ import type { Hotplug } from './hotplug.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 import { serveDirectory } from '../devices/shared-directories.js';
 
-/** Changes the folders of a running guest. @param folder Of its run files. */
+/** Changes the directories of a running guest. @param folder Of its run files. */
 export async function changeShares(
   { live, helpers, folder }: { readonly live: Hotplug; readonly helpers: HelperProcesses; readonly folder: string },
   { removed, added }: DeviceChanges<ShareSpec>,

@@ -29,10 +29,10 @@ interface StartOptions {
   readonly isArriving: boolean;
 }
 
-/** Interfaces of the host itself are passed as hardware: see `PciPassthrough`. */
+/** Physical NICs use PCI passthrough: see `PciPassthrough`. */
 const hasTap = ({ kind }: VmNicSpec): boolean => kind !== 'physical';
 
-/** The host sides of one machine's interfaces, with their rules, routes and limits. What may exist is noted before it is made. */
+/** The host sides of one VM's NICs, with their firewall rules, routes and limits. Each is recorded before it is created. */
 export class VmNics {
   private readonly hostSide: NicHostSide;
   private readonly limits: NicLimits;
@@ -63,7 +63,7 @@ export class VmNics {
       const [ifname, queues] = [this.nameOf(spec), queuesOf(spec)];
       await this.makeOne(spec, queues);
       await (isArriving ? addUnboundPort(spec) : bindPort(spec));
-      // QEMU opens the others by name, while it still may.
+      // QEMU opens the other taps by name, before it drops its rights.
       const tap = spec.kind === 'macvlan' ? { fds: openTap(spec, ifname, queues).map(give) } : { ifname };
       ready.push({ spec, tap, queues, isInKernel });
     }
@@ -75,13 +75,13 @@ export class VmNics {
     return { nics: ready, descriptors };
   }
 
-  /** The guest runs here from now on. Safe to repeat, and for one that never was elsewhere. */
+  /** Call when the guest runs on this member. Safe to repeat, and without a migration. */
   async arrive(): Promise<void> {
     for (const port of (await readNote<HostPort[]>(this.unbound)) ?? []) await bindPort(port);
     await rm(this.unbound, { force: true });
   }
 
-  /** Changes the interfaces of a running guest. */
+  /** Changes the NICs of a running guest. */
   async change(had: readonly VmNicSpec[], wanted: readonly VmNicSpec[], live: Hotplug, undo: Undo): Promise<void> {
     const [before, after] = [had.filter(hasTap), wanted.filter(hasTap)];
     const { removed, added, adjusted } = nicChanges(before, after);
@@ -111,7 +111,7 @@ export class VmNics {
     await this.hostSide.clear();
   }
 
-  /** Forgets them too: later the names may be those of other interfaces. */
+  /** Also deletes the record: other NICs may get these names later. */
   private async removeNoted(): Promise<void> {
     await removeTaps((await readNote<string[]>(this.file)) ?? []);
     await rm(this.file, { force: true });
@@ -126,7 +126,7 @@ export class VmNics {
     if (nic.isDisconnected === true) await live.setLink(nic);
   }
 
-  /** Also one that was attached half-way. */
+  /** Also detaches a NIC that was attached half-way. */
   private async unplug(nic: VmNicSpec, live: Hotplug): Promise<void> {
     await live.removeNic(nic.device);
     await removeTaps([this.nameOf(nic)]);
@@ -153,7 +153,7 @@ export class VmNics {
     );
   }
 
-  /** Host sides of macvlan interfaces have no name in the configuration. */
+  /** Host sides of macvlan NICs have no name in the configuration. */
   private nameOf({ device, hostName }: VmNicSpec): string {
     return hostName === '' ? `mv${createHash('sha256').update(`${this.key}/${device}`).digest('hex').slice(0, 12)}` : hostName;
   }

@@ -22,10 +22,10 @@ import { flushDisks } from '../devices/ready-disk.js';
  * connection: QEMU does not use the network.
  */
 
-/** Of the connection that carries a disk. */
+/** The name of the connection that carries a disk. */
 export const diskConnection = (device: string): string => `disk/${device}`;
 
-/** Of QEMU's job and of its block node at the target: the same prefix for all, so that a later daemon finds them. */
+/** The prefix of QEMU's job and of its block node at the target, by which a later daemon finds them. */
 const PREFIX = 'move_';
 const mirrorOf = (device: string): string => `${PREFIX}${nodeName(device)}`.slice(0, 31);
 
@@ -33,11 +33,11 @@ const mirrorOf = (device: string): string => `${PREFIX}${nodeName(device)}`.slic
 const ABSTRACT_NAME_BYTES = 107;
 const LOOK_MS = 5;
 
-/** What the source's QEMU does for its disks. */
+/** The source's side of a disk migration. */
 export class DiskMirrors {
   private readonly devices: string[] = [];
 
-  /** @param processId Of QEMU: nobody else may connect to what is meant for it. */
+  /** @param processId QEMU's pid: no other process may connect to its sockets. */
   constructor(
     private readonly monitor: QmpClient,
     private readonly processId: number,
@@ -46,7 +46,7 @@ export class DiskMirrors {
   /** Resolves when the target has the disks. From then on it gets every change with the guest's own write. */
   async begin(spec: VmSpec, connect: LiveConnect, order: LiveOrder): Promise<void> {
     for (const device of order.disks) await this.beginOne(device, connect, order);
-    // QEMU flushes them, too, while the guest stands still: then little is left to do.
+    // QEMU flushes them, too, while the guest is paused: then little is left to do.
     await flushDisks(spec, order.disks);
   }
 
@@ -69,7 +69,7 @@ export class DiskMirrors {
         // A source device has no holes that QEMU can see: its zeros would be sent byte by byte.
         'detect-zeroes': 'unmap',
         server: { type: 'unix', path, abstract: true },
-        // The target flushes itself: the guest stands still when QEMU would ask for it.
+        // The target flushes itself: the guest is paused when QEMU would ask for it.
         cache: { 'no-flush': true },
       });
     } finally {
@@ -79,7 +79,7 @@ export class DiskMirrors {
     await mirrorUntilReady(this.monitor, mirror, order, { what: 'transfer', reason: 'the connection to the target ended' });
   }
 
-  /** The guest stands still: the target's disks are complete. @throws Fault when one is not */
+  /** The guest is paused: the target's disks are complete. @throws Fault when one is not */
   async finish(): Promise<void> {
     await Promise.all(this.devices.map((device) => this.endJob(mirrorOf(device))));
   }
@@ -116,7 +116,7 @@ export class DiskMirrors {
   }
 }
 
-/** Ends what was begun for a move, whichever end this is, also by an earlier daemon. The guest notices nothing. */
+/** Ends the mirrors at either end of a migration, also those of an earlier daemon. The guest notices nothing. */
 export async function endMirrors(monitor: QmpClient): Promise<void> {
   // Earlier versions received disks by QEMU's own NBD server.
   const exports = await monitor.run<readonly { readonly id: string }[]>('query-block-exports');
@@ -157,7 +157,7 @@ export async function receiveDisks(
       targets.push(target);
       void accept(diskConnection(device)).then(
         (connection) => target.serve(connection),
-        // The source does not get this far, and says why.
+        // The source fails before this point, and reports the cause.
         () => undefined,
       );
     }
@@ -168,7 +168,7 @@ export async function receiveDisks(
   }
 }
 
-/** Everything that comes from one goes to the other, until either ends. */
+/** Pipes two streams into each other until either ends. */
 function joinStreams(one: Duplex, other: Duplex): void {
   for (const [from, to] of [
     [one, other],

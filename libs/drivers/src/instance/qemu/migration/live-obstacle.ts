@@ -1,7 +1,7 @@
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { boundDevice } from '../../spec/host-device.js';
 
-/** What keeps a machine from moving while it runs. Undefined: nothing. */
+/** Why a VM cannot be live-migrated; undefined if it can. */
 export function liveObstacle(spec: VmSpec): string | undefined {
   const { mounts, disks } = spec;
   const bound = boundDevice(spec);

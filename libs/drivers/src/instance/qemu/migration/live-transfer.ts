@@ -7,19 +7,19 @@ import type { LiveConnection } from '../../capabilities/live-migration.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { HEADER_BYTES, headerOf, layoutIn, type SavedState, sendMemory } from './saved-state.js';
 
-/** The memory of a machine that moves while it runs, over a connection that both members have. */
+/** Transfers the memory in a live migration, over a connection between the two daemons. */
 
-/** Of that connection. */
+/** The name of that connection. */
 export const MEMORY = 'memory';
 
-/** For how long a machine may stand still while the last of its memory is sent, in milliseconds, as QEMU estimates it. */
+/** For how long a VM may be paused while the last of its memory is sent, in milliseconds, as QEMU estimates it. */
 const PAUSE_MS = 10;
 const PAUSE_MS_MAX = 2_000;
 
-/** What a busy guest has written is sent again and again. After so many times the machine may stand still for longer, each time. */
+/** A busy guest's dirty pages are sent again and again. After this many passes, each further pass allows a longer pause. */
 const PATIENT_PASSES = 4;
 
-/** How far the target may lag behind, in milliseconds: the machine stands still until it has caught up. */
+/** How far the target may lag behind, in milliseconds: the VM is paused until it has caught up. */
 const LAG_MS = 20;
 
 /**
@@ -28,14 +28,14 @@ const LAG_MS = 20;
  */
 const THROTTLE = { 'cpu-throttle-initial': 30, 'cpu-throttle-increment': 20, 'max-cpu-throttle': 99 };
 
-/** Tells the target what to start. @param disks Devices whose disks go along. */
+/** Sends the VM's layout to the target. @param disks The devices whose disks are transferred. */
 export async function announceVm(monitor: QmpClient, connection: Duplex, disks: readonly string[]): Promise<void> {
   connection.write(await headerOf(monitor, { disks }));
 }
 
 /**
  * Sends the memory while the guest runs. Resolves when it stands still and all is sent.
- * @param folder For a socket that QEMU gets. @param beforeLast Called when the guest stands still.
+ * @param folder For a socket that QEMU gets. @param beforeLast Called when the guest is paused.
  */
 export async function sendState(
   monitor: QmpClient,
@@ -78,8 +78,8 @@ export async function sendState(
 }
 
 /**
- * As `pipe`, but no faster than the other end takes it: what waits on the way would make the guest wait in the end.
- * @param isStill Resolves when the guest waits: from then on it goes as fast as it can.
+ * As `pipe`, but paced by the target: queued data would lengthen the final pause.
+ * @param isStill Resolves when the guest is paused, which ends the pacing.
  */
 async function passOn(from: Duplex, to: LiveConnection, isStill: Promise<void>): Promise<void> {
   const beganMs = performance.now();
@@ -98,13 +98,13 @@ async function passOn(from: Duplex, to: LiveConnection, isStill: Promise<void>):
   }
 }
 
-/** A machine that another member announces. */
+/** A VM that another member announces. */
 export interface ArrivingState extends SavedState {
   /** Devices whose disks come along. */
   readonly disks: readonly string[];
 }
 
-/** @param use Starts the machine. */
+/** @param use Starts the VM. */
 export async function receiveState<T>(connection: Duplex, folder: string, use: (arriving: ArrivingState) => Promise<T>): Promise<T> {
   const header = (await readExactly(connection, HEADER_BYTES))?.toString('utf8');
   if (header === undefined) throw new Fault('internal', 'The connection ended before the VM arrived');

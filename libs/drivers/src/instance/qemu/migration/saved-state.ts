@@ -14,31 +14,31 @@ export const HEADER_BYTES = 64 * 1024;
 /** The second is for VMs with devices that the first release does not create: its members refuse them before any disk is sent. */
 const FORMATS = ['incus-machine-state-1', 'incus-machine-state-2'];
 
-/** As fast as it goes: QEMU would leave room for others. */
+/** No bandwidth limit: QEMU's default would throttle the transfer. */
 const BYTES_PER_SECOND = 2 ** 40;
 
 /** Between two looks at a transfer that was cancelled, in milliseconds. */
 const LOOK_MS = 5;
 
-/** By which QEMU knows a file that it was given. */
+/** The name under which QEMU gets the file. */
 const FILE = 'qemu_state';
 
-/** A machine that was saved, or comes from another member. */
+/** A VM that was saved, or comes from another member. */
 export interface SavedState {
   readonly layout: VmLayout;
   /** Of a file or socket that is at the beginning of QEMU's data. */
   readonly descriptor: number;
-  /** It still is at another member. */
+  /** True for a live migration, whose source still exists. */
   readonly isArriving: boolean;
 }
 
-/** A machine that was saved to a file. */
+/** A VM that was saved to a file. */
 export interface StateFile extends SavedState {
   readonly path: string;
   readonly settings: StartSettings;
 }
 
-/** @param more What only whoever reads it knows. */
+/** @param more Further fields for the reader. */
 export async function headerOf(monitor: QmpClient, more: object = {}): Promise<string> {
   const layout = await layoutOf(monitor);
   const header = JSON.stringify({ format: FORMATS[layout.hardware === undefined ? 0 : 1], layout, ...more });
@@ -47,7 +47,7 @@ export async function headerOf(monitor: QmpClient, more: object = {}): Promise<s
 }
 
 /**
- * Pauses a machine, writes it to a new file, and calls `next`. If either fails, there is no file.
+ * Pauses a VM, writes it to a new file, and calls `next`. If either fails, there is no file.
  * @throws Fault with QEMU's reason
  */
 export async function writeThen(
@@ -99,14 +99,14 @@ function parsed(text: string): { readonly format?: string; readonly layout?: unk
   try {
     return (JSON.parse(text) as object | null) ?? {};
   } catch {
-    // Another server's, or cut off.
+    // A file of a different server, or a truncated one.
     return {};
   }
 }
 
 /**
- * Resolves when all is sent, with the guest standing still.
- * @param descriptor A file or socket. @param beforeLast Called when the guest stands still, before its devices are sent.
+ * Resolves when all is sent, with the guest paused.
+ * @param descriptor A file or socket. @param beforeLast Called when the guest is paused, before its devices are sent.
  * @throws Fault with QEMU's reason
  */
 export async function sendMemory(
@@ -122,9 +122,9 @@ export async function sendMemory(
   await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate', { uri }), beforeLast));
 }
 
-/** For a machine that was started to take it. @throws Fault with QEMU's reason */
+/** For a VM that was started to take it. @throws Fault with QEMU's reason */
 export async function receiveMemory(monitor: QmpClient, { descriptor, isArriving }: SavedState, signal: AbortSignal): Promise<void> {
-  // The other end can take its disks back until this one runs.
+  // The source can reactivate its disks until this QEMU runs.
   await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'late-block-activate', state: isArriving }] });
   await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri })));
 }
@@ -149,7 +149,7 @@ async function handOver(monitor: QmpClient, descriptor: number, use: (uri: strin
 /** States of a transfer that QEMU is busy with. */
 const UNDER_WAY: ReadonlySet<string> = new Set(['setup', 'active', 'device', 'pre-switchover', 'cancelling']);
 
-/** Ends what an earlier daemon began: nobody needs that memory any more. @returns Whether there was something to end. */
+/** Cancels a transfer that an earlier daemon began. @returns Whether there was one. */
 export async function cancelTransfer(monitor: QmpClient): Promise<boolean> {
   const isUnderWay = async (): Promise<boolean> =>
     UNDER_WAY.has((await monitor.run<{ readonly status?: string }>('query-migrate')).status ?? '');
@@ -184,7 +184,7 @@ async function migrated(
       if (['completed', 'failed', 'cancelled'].includes(status)) resolve(status);
     });
   });
-  // Whoever fails before waits for it no more.
+  // A caller that fails earlier never awaits it.
   ended.catch(() => undefined);
   try {
     await begin();

@@ -5,7 +5,7 @@ import { Fault } from '@incus/base/fault.js';
 import { sendWithDescriptor } from '../../../host/peer-credentials.js';
 import { withNumericWwn } from './qemu-wwn.js';
 
-/** Something that QEMU tells without being asked, such as SHUTDOWN or DEVICE_DELETED. */
+/** A QMP event, such as SHUTDOWN or DEVICE_DELETED. */
 export interface QmpEvent {
   readonly event: string;
   readonly data: Readonly<Record<string, unknown>>;
@@ -41,11 +41,11 @@ const LOOK_MS = 3_000;
 export const SILENCE = 'SILENCE';
 
 export const doesNotRespond = (): Fault =>
-  new Fault('unavailable', 'The virtual machine does not respond: its storage may be out of reach. "incus stop --force" ends it');
+  new Fault('unavailable', 'The VM does not respond: its storage may be unreachable. "incus stop --force" ends it');
 
 /** One connection to QEMU's monitor: one JSON object a line, in both directions. */
 export class QmpClient {
-  /** QEMU owes the answer to {@link look} for longer than that waits. */
+  /** True while a query of {@link look} is unanswered after its timeout. */
   private isSilent = false;
   private readonly questions = new Map<number, Question>();
   private readonly listeners = new Set<(event: QmpEvent) => void>();
@@ -79,7 +79,7 @@ export class QmpClient {
   }
 
   /**
-   * As {@link run}, for what only looks: a QEMU that stands still is not waited for, and asked again when it has answered.
+   * As {@link run}, for queries, with a timeout. After a timeout, queries fail at once until QEMU has answered.
    * @throws Fault `unavailable`
    */
   async look<T = unknown>(command: string, args: Readonly<Record<string, unknown>> = {}): Promise<T> {
@@ -103,7 +103,7 @@ export class QmpClient {
 
   /** As {@link run}, for the commands that take an open file. QEMU gets one of its own. */
   async runWith<T = unknown>(descriptor: number, command: string, args: Readonly<Record<string, unknown>>): Promise<T> {
-    // The descriptor goes past the stream: nothing may be left in there.
+    // The descriptor bypasses the stream, so its buffer must be empty.
     while (this.stream.writableLength > 0) await turn();
     return this.ask(command, args, (text) => {
       const error = sendWithDescriptor(this.stream, text, descriptor);
@@ -126,7 +126,7 @@ export class QmpClient {
     return () => void this.listeners.delete(listener);
   }
 
-  /** Ends the connection. The machine goes on. */
+  /** Closes the connection. The VM keeps running. */
   close(): void {
     this.stream.destroy();
   }

@@ -12,7 +12,7 @@ export interface BlockNode {
 
 export const blockNodes = (monitor: QmpClient): Promise<readonly BlockNode[]> => monitor.run('query-named-block-nodes', { flat: true });
 
-/** @returns Undefined for a device that is not a disk of the machine. */
+/** @returns Undefined for a device that is not a disk of the VM. */
 export function nodeOfDevice(nodes: readonly BlockNode[], device: string): BlockNode | undefined {
   const names = nodes.map((node) => node['node-name']);
   return nodes[names.indexOf(nodeAmong(names, nodeName(device)))];

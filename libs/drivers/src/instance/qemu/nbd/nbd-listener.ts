@@ -7,7 +7,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 /** Starts QEMU's one NBD server. QEMU may not create sockets, so it gets one, which has its name only once the server runs. */
 export async function startNbdServer(monitor: QmpClient, folder: string, name: string): Promise<void> {
   const server = createServer();
-  // The folder's own path may be too long for a socket.
+  // The directory's own path may be too long for a socket.
   const directory = await open(folder, 'r');
   const path = `/proc/self/fd/${directory.fd}/${name}`;
   try {

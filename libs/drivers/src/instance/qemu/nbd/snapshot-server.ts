@@ -1,5 +1,5 @@
 /**
- * Point-in-time exports of a running machine, by image fleecing: before the guest overwrites a block, QEMU copies the old content to
+ * Point-in-time exports of a running VM, by image fleecing: before the guest overwrites a block, QEMU copies the old content to
  * an overlay on top of the disk, and clients read the overlay. The guest's writes go to its disk as always, so nothing is merged later.
  */
 import { existsSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { startNbdServer } from './nbd-listener.js';
 
 /** Of overlays, jobs, exports and file sets, so that a later daemon finds them. */
 const PREFIX = 'export_';
-/** In the machine's run folder. It is created first and removed last: while it exists, there is something to clean up. */
+/** In the VM's run directory. It is created first and removed last: while it exists, there is something to clean up. */
 const MARKER = 'export';
 const SOCKET = 'qemu_nbd';
 const OVERLAY = 'export.qcow2';
@@ -33,7 +33,7 @@ const RESERVE_MIB = 512;
 const SPACE_POLL_MS = 100;
 const JOB_POLL_MS = 5;
 
-/** @param folder The machine's run folder, which also holds the overlays. */
+/** @param folder The VM's run directory, which also holds the overlays. */
 export async function serveSnapshot(monitor: QmpClient, folder: string, exports: readonly NbdExport[]): Promise<NbdServer> {
   await endSnapshot(monitor, folder);
   await requireSpace(folder);
@@ -173,7 +173,7 @@ export async function endSnapshot(monitor: QmpClient, folder: string): Promise<v
   for (const name of [OVERLAY, MARKER]) await rm(join(folder, name), { force: true });
 }
 
-/** QEMU gives up its disks when it saves a machine, which it cannot do under an export. @throws Fault `conflict` */
+/** QEMU gives up its disks when it saves a VM, which it cannot do under an export. @throws Fault `conflict` */
 export function refuseWhileExported(folder: string): void {
   if (isExported(folder)) throw conflict('The state of the instance cannot be saved while an NBD client is connected');
 }

@@ -1,7 +1,7 @@
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { rawArguments } from './raw-options.js';
 
-/** In which order firmware tries disks and interfaces, by device: the highest `boot.priority` first. */
+/** The boot index of each disk and NIC: the highest `boot.priority` comes first. */
 export function bootOrder({ config, disks, nics }: Pick<VmSpec, 'config' | 'disks' | 'nics'>): ReadonlyMap<string, number> {
   // QEMU gives index 0 to a kernel that it boots directly.
   const first = rawArguments(config['raw.qemu']).includes('-kernel') ? 1 : 0;

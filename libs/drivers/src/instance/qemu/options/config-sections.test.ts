@@ -20,7 +20,7 @@ test('options are shown as in files of QEMU, and stay as they were written while
   expect(joinCommand({ words: rest, sections }, words)).toEqual([...words.slice(3), ...rest]);
 });
 
-test('a machine is described as in a file of QEMU', () => {
+test('a VM is described as in a file of QEMU', () => {
   const lines = [
     '[machine]',
     'type = "q35"',

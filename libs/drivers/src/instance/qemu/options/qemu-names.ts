@@ -13,32 +13,32 @@ const WELL_FORMED = /^[A-Za-z0-9._-]+$/;
 
 const encoded = (name: string): string => name.replaceAll('-', '--').replaceAll('/', '-');
 
-/** The name itself where QEMU takes it; else one made of it. */
+/** The name itself if QEMU accepts it; otherwise one derived from it. */
 function shortened(name: string, lengthMax: number): string {
   const escaped = encoded(name);
   if (escaped.length <= lengthMax && WELL_FORMED.test(escaped)) return escaped;
   return createHash('sha256').update(escaped).digest('base64url').slice(0, lengthMax);
 }
 
-/** Of the block node with a disk's data; the guest sees it as the disk's id. */
+/** The name of a disk's block node, which the guest sees as the disk's id. */
 export const nodeName = (device: string): string => `${BLOCK_PREFIX}${shortened(device, NODE_NAME_MAX)}`;
 
 /** Beginnings of names of block nodes, in pairs. */
 const PAIRS: Readonly<Record<string, string>> = { incus_: 'other_', other_: 'incus_', qemu_: 'spare_', spare_: 'qemu_' };
 
-/** The other name that the same disk may have: it gets it when it goes to another pool while the machine runs. */
+/** The second name of a disk's block node, which it gets when the running VM moves to a different pool. */
 export const otherNode = (name: string): string => name.replace(/^[a-z]+_/, (start) => PAIRS[start] ?? start);
 
 /** A device's name as part of an id for QEMU. */
 export const shortId = (device: string): string => shortened(device, 64);
 
-/** Of the device that the guest has. */
+/** QEMU's id of the guest's device. */
 export const deviceId = (device: string): string => `dev-${BLOCK_PREFIX}${shortId(device)}`;
 
 /** Whether a device of QEMU is one of the instance's configuration. */
 export const isDeviceId = (id: string): boolean => id.startsWith(`dev-${BLOCK_PREFIX}`);
 
-/** Of the host's side of a network interface. */
+/** QEMU's id of a NIC's host side. */
 export const netdevId = (device: string): string => `${BLOCK_PREFIX}${shortId(device)}`;
 
 /** @param bus Some take shorter serials than others. */
@@ -62,11 +62,11 @@ export function diskIdentity({ device, bus }: Pick<DiskSpec, 'device' | 'bus'>, 
   return { serial, ...(origin === 'lxd' && bus === 'virtio-scsi' ? { device_id: serial.slice(0, LXD_DEVICE_ID_MAX) } : {}) };
 }
 
-/** Longest name of a shared folder that virtiofs takes, in bytes. */
+/** Longest name of a shared directory that virtiofs takes, in bytes. */
 const TAG_BYTES_MAX = 36;
 const LXD_TAG_MAX = 31;
 
-/** By which a guest mounts a folder that it shares with the host; the agent makes the same of the device's name. */
+/** The mount tag of a shared directory. The agent derives the same tag from the device's name. */
 export function shareTag(device: string, { origin }: Origin = {}): string {
   if (origin === 'lxd') return `${LXD_PREFIX}${shortened(device, LXD_TAG_MAX - LXD_PREFIX.length)}`;
   const tag = `${BLOCK_PREFIX}${device}`;

@@ -12,7 +12,7 @@ test('an image without a signed boot loader starts only without Secure Boot', ()
   expect(check({ 'image.requirements.secureboot': 'false', 'security.secureboot': 'false' })).not.toThrow();
 });
 
-test('the disc of the agent is needed at every start, that of cloud-init at the first', () => {
+test('the CD-ROM of the agent is needed at every start, that of cloud-init at the first', () => {
   const config = { 'image.requirements.cdrom_agent': 'true', 'image.requirements.cdrom_cloud_init': 'true' };
   expect(check(config, 'cloud-init')).toThrow('incus config device add v1 agent disk source=agent:config');
   expect(check(config, 'agent')).not.toThrow();

@@ -64,7 +64,7 @@ class StandingQemu {
     this.say(socket, { return: answers[execute] ?? 'STARTED\n', id });
   }
 
-  /** The guest stands still, or runs again. */
+  /** The guest is paused, or runs again. */
   become(status: string): void {
     this.status = status;
     for (const socket of this.sockets) if (!socket.destroyed) this.say(socket, { event: status === 'running' ? 'RESUME' : 'STOP' });
@@ -99,7 +99,7 @@ afterEach(() => {
   rmSync(dir, { recursive: true });
 });
 
-test('while one that stands still is asked again nobody else waits for it, and it can be killed', async () => {
+test('requests do not wait for the retry of an unresponsive VM, and it can be killed', async () => {
   qemu.isStill = true;
   expect(await machines.findAgain(REF)).toMatchObject({ pid: expect.any(Number) });
   const asked = machines.findAgain(REF);
@@ -111,7 +111,7 @@ test('while one that stands still is asked again nobody else waits for it, and i
   expect(stopped).toHaveBeenCalledWith(REF, 'stop');
 });
 
-test('one that answers again is found again', async () => {
+test('a VM that answers again is recovered', async () => {
   qemu.isStill = true;
   await machines.findAgain(REF);
   const asked = machines.findAgain(REF);
@@ -120,7 +120,7 @@ test('one that answers again is found again', async () => {
   expect(await machines.require(REF)).toBe(await asked);
 });
 
-test('one that stops to answer is waited for once, and for seconds only', async () => {
+test('a VM that stops answering delays only one request, by seconds', async () => {
   const machine = await machines.require(REF);
   const ask = (): Promise<boolean> => machine.hasAgent(() => Promise.resolve(true));
   expect(await ask()).toBe(true);
@@ -140,7 +140,7 @@ test('one that stops to answer is waited for once, and for seconds only', async 
   expect(await ask()).toBe(true);
 });
 
-test('one that hangs while it runs is told of, without anybody asking, and that it works again', async () => {
+test('a hang and its end are reported without a request', async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask', 'performance', 'Date'] });
   try {
     const required = machines.require(REF);

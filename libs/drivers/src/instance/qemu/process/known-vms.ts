@@ -21,10 +21,10 @@ interface Listener extends Pick<DriverEvents, 'problem' | 'diskLost'> {
   stopped(ref: InstanceRef, target: StopTarget): void;
 }
 
-/** The virtual machines that run here, also those that an earlier daemon started. */
+/** The VMs that run here, also those that an earlier daemon started. */
 export class KnownVms {
   private readonly machines = new Map<string, RunningVm>();
-  /** Keys of those that run, and did not answer. */
+  /** Keys of running VMs whose QEMU did not answer. */
   private readonly unresponsive = new Set<string>();
 
   constructor(
@@ -52,7 +52,7 @@ export class KnownVms {
     return this.adopt(ref, process, this.foundWaitMs);
   }
 
-  /** As {@link find}, and asks those again that did not answer. @returns The process of one that still does not. */
+  /** As {@link find}, but retries an unresponsive VM. @returns Its process, if it still does not answer. */
   async findAgain(ref: InstanceRef): Promise<RunningVm | ProcessIdentity | undefined> {
     const known = this.machines.get(ref.key);
     if (known !== undefined) return known;
@@ -78,12 +78,12 @@ export class KnownVms {
     return machine;
   }
 
-  /** One that was just started. From here on its end is reported. @returns Undefined when it has ended already. */
+  /** Registers a VM that has just started, and reports its end from now on. @returns Undefined if it has exited already. */
   started(ref: InstanceRef, process: ProcessIdentity): Promise<RunningVm | undefined> {
     return this.adopt(ref, process, START_WAIT_MS);
   }
 
-  /** Also one that does not answer. */
+  /** Also kills a VM that does not answer. */
   async kill(ref: InstanceRef): Promise<void> {
     const machine = this.machines.get(ref.key);
     if (machine !== undefined) return endVm(machine);
@@ -94,7 +94,7 @@ export class KnownVms {
     if (!this.machines.has(ref.key)) this.tell.stopped(ref, 'stop');
   }
 
-  /** After a start that failed, however far it came: nobody hears of its end. */
+  /** Kills the QEMU of a failed start, without reporting its end. */
   async abandon(ref: InstanceRef): Promise<void> {
     const machine = this.machines.get(ref.key);
     if (machine !== undefined) machine.isSilent = true;
@@ -134,5 +134,5 @@ export class KnownVms {
   }
 }
 
-/** In the words of the contract. */
+/** The error text of Incus. */
 export const notRunning = (): Fault => new Fault('invalid', 'Instance is not running');

@@ -11,7 +11,7 @@ const FORMATS: readonly string[] = ['elf', 'kdump-zlib', 'kdump-lzo', 'kdump-sna
 const SOCKET = 'qemu_dump';
 
 /**
- * All of a guest's memory, as debuggers read it. The guest stands still until it is read.
+ * All of a guest's memory, as debuggers read it. The guest is paused until it is read.
  * @param folder For a socket that QEMU gets. @throws Fault `invalid` for another format
  */
 export async function dumpMemory(monitor: QmpClient, folder: string, format: string): Promise<Readable> {

@@ -29,25 +29,24 @@ export interface VmPlace {
   readonly waitMs: number;
 }
 
-/** What a machine says of itself while it runs. */
+/** The events of a running VM. */
 export interface VmEvents extends HealthNews {
   reset(): void;
   diskLost(loss: DiskLoss, concerns: DeviceMatch): void;
 }
 
 /**
- * One QEMU process and the connections to it. Nothing of it is needed to find the machine again.
- *
- * The end of the monitor's connection is the end of QEMU, which is certain when its process is gone.
+ * One QEMU process and the connections to it. A later daemon finds the VM without any of this state. The monitor closes when QEMU exits;
+ * the exit is certain once the process is gone.
  */
 export class RunningVm {
-  /** How it is ending, once something said so. */
+  /** Why it stops, once an event has said so. */
   target: StopTarget = 'stop';
   /** The guest's next reboot starts a new QEMU. False only where this daemon knows that the new one would be the same. */
   needsNewProcess = true;
-  /** A start that failed is cleaned up without a word: the daemon never saw the machine run. */
+  /** Its end is not reported, as after a failed start. */
   isSilent = false;
-  /** Whether the agent in the guest runs. Undefined: it may have said so to an earlier daemon. */
+  /** Whether the agent runs. Undefined if it may have reported that to an earlier daemon. */
   private agentRuns: boolean | undefined;
   private agentReturnsUntilMs = 0;
   private plugging: Promise<void> | undefined;
@@ -62,7 +61,7 @@ export class RunningVm {
   readonly ended = new Promise<void>((resolve) => (this.settleEnded = resolve));
 
   private constructor(
-    /** Another one when its row was made anew while it ran. */
+    /** The instance's id, which changes if its row is created again while it runs. */
     public id: number,
     readonly key: string,
     readonly process: ProcessIdentity,
@@ -110,14 +109,14 @@ export class RunningVm {
     return (this.agentRuns = true);
   }
 
-  /** It runs on, and is out of reach until the guest has found the device. */
+  /** The agent keeps running, but is unreachable until the guest has found the device. */
   replugAgent(): void {
     this.isAgentPlugged = false;
     this.agentRuns = undefined;
     this.agentReturnsUntilMs = Date.now() + RETURN_MS;
   }
 
-  /** Several may find the agent's device missing: `plug` runs once for all of them. */
+  /** Runs `plug` once for all callers that find the agent's device missing. */
   plugOnce(plug: () => Promise<void>): Promise<void> {
     this.plugging ??= plug().finally(() => (this.plugging = undefined));
     return this.plugging;
@@ -145,7 +144,7 @@ export class RunningVm {
     return isNewArrival;
   }
 
-  /** Stops watching. The machine goes on. */
+  /** Stops watching. The VM keeps running. */
   close(): void {
     this.closed = true;
     this.health.close();
@@ -171,7 +170,7 @@ export class RunningVm {
     this.settleEnded();
   }
 
-  /** For as long as it takes: QEMU may stand still with the storage below it. */
+  /** Waits without a limit: QEMU may hang together with its storage. */
   private async reconnect(): Promise<Connections | undefined> {
     for (;;) {
       const next = await connections(this.process, this.place).catch(() => 'no answer' as const);
@@ -192,13 +191,13 @@ export class RunningVm {
     // The reset has closed the trays, and the firmware would boot from the ejected ISO.
     if (this.lostDisks.reportOpenTrays()) this.needsNewProcess = true;
     this.news.reset();
-    // What it said before that is over. Best effort: the health check reports a monitor that does not answer.
+    // Discards the agent's status from before the reset. Best effort: the health check reports a monitor that does not answer.
     void this.readAgentPort()
       .then(() => this.isNew())
       .catch(() => undefined);
     if (data['guest'] !== true || !this.needsNewProcess) return;
     this.target = 'reboot';
-    // A refusal is its end as well.
+    // QEMU may exit before it answers.
     void this.monitor.run('quit').catch(() => undefined);
   }
 }

@@ -7,7 +7,7 @@ import type { ConsoleSession } from '../../sessions.js';
 const UNREAD_MAX = 1024 * 1024;
 
 /**
- * The first serial port of a virtual machine. It is read for as long as the machine runs, whether or not anybody looks, so that
+ * The first serial port of a VM. It is read for as long as the VM runs, whether or not anybody looks, so that
  * the log is complete; what the guest prints while no daemon runs is lost.
  */
 export class SerialConsole {
@@ -56,7 +56,7 @@ export class SerialConsole {
     for (const client of this.clients) if (client.readableLength < UNREAD_MAX) client.push(chunk);
   }
 
-  /** By this thread, so that the order is the guest's. A full disk costs the log, not the machine. */
+  /** By this thread, so that the order is the guest's. A full disk costs the log, not the VM. */
   private log(chunk: Buffer): void {
     try {
       const size = statSync(this.logFile, { throwIfNoEntry: false })?.size ?? 0;

@@ -14,7 +14,7 @@ const root: DiskSpec = {
 };
 const started = { config: { 'limits.cpu': '1' }, disks: [root], tpms: [] };
 
-test('a machine that an earlier version started or saved has no changes', async () => {
+test('a VM that an earlier version started or saved has no changes', async () => {
   await expect(refusePendingChanges(join(folder, 'earlier'), started)).resolves.toBeUndefined();
   expect(checkSavedSettings({}, started)).toEqual([]);
 });

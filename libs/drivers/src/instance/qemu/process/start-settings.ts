@@ -1,6 +1,6 @@
 /**
- * Settings that QEMU gets once, at its start. A change waits for the next one, and until then the machine is not the one that its
- * configuration describes: its memory would not load into a QEMU that was started from that configuration.
+ * Settings that QEMU gets only at its start. Until a change takes effect, the VM differs from its configuration, and its saved state would
+ * not load into a QEMU started from that configuration.
  */
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -17,10 +17,10 @@ type Spec = Pick<VmSpec, 'config' | 'disks' | 'tpms'>;
 export type StartSettings = Readonly<Record<string, string>>;
 export const StartSettingsSchema: z.ZodType<StartSettings> = z.record(z.string(), z.string());
 
-/** In the machine's run folder. */
+/** In the VM's run directory. */
 const FILE = 'start-settings.json';
 
-/** A running machine follows these, and so does one whose memory was restored. */
+/** A running VM follows these, and so does one whose memory was restored. */
 const LIMITS = ['limits.cpu', 'limits.memory'];
 
 export function settingsOf({ config, disks, tpms }: Spec): StartSettings {
@@ -47,7 +47,7 @@ export async function noteSettings(folder: string, spec: Spec): Promise<void> {
   await writeFile(join(folder, FILE), JSON.stringify(settingsOf(spec)), { mode: 0o600 });
 }
 
-/** Before the memory of a running machine is saved or sent. @throws Fault `invalid`: a change waits for its next start */
+/** Before the memory of a running VM is saved or sent. @throws Fault `invalid`: a change waits for its next start */
 export async function refusePendingChanges(folder: string, spec: Spec): Promise<void> {
   const noted = await readFile(join(folder, FILE), 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;

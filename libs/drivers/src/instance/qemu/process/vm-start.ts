@@ -58,7 +58,7 @@ export function filesOf(paths: QemuPaths, key: string): VmFiles {
   };
 }
 
-/** Of what QEMU is given besides its standard streams. */
+/** The first descriptor that QEMU inherits after its standard streams. */
 export const FIRST_DESCRIPTOR = 3;
 
 /** What the driver has made for this start. */
@@ -73,7 +73,7 @@ export interface StartParts {
   readonly tpm: ReadyTpm | undefined;
   /** Open files for QEMU, from {@link FIRST_DESCRIPTOR} on. */
   readonly descriptors: readonly number[];
-  /** What the operator makes of QEMU's command line. */
+  /** Applies the operator's changes to the command line. */
   readonly changed: (argv: CommandLine) => Promise<CommandLine>;
   /** See {@link QemuPlan}. */
   readonly layout: VmLayout | undefined;
@@ -87,8 +87,8 @@ export interface StartedVm {
 }
 
 /**
- * Starts QEMU with the guest's processors still standing, and records it at once: what a daemon leaves behind that dies now is found.
- * @throws Fault. The caller cleans up.
+ * Starts QEMU with the guest paused, and records the process at once, so that a later daemon finds it after a crash.
+ * @throws Fault The caller cleans up.
  */
 export async function startVm(paths: QemuPaths, spec: VmSpec, parts: StartParts): Promise<StartedVm> {
   const files = filesOf(paths, spec.key);
@@ -123,7 +123,7 @@ export async function startVm(paths: QemuPaths, spec: VmSpec, parts: StartParts)
   return { process, argv, failure };
 }
 
-/** Empty folders for a start, and nothing that could be taken for this run's. */
+/** Creates the directories for a start, and removes the files of the previous run. */
 export async function prepareDirectories(paths: QemuPaths, spec: VmSpec): Promise<void> {
   const files = filesOf(paths, spec.key);
   await mkdir(files.folder, { recursive: true, mode: 0o700 });
@@ -138,20 +138,20 @@ export async function prepareDirectories(paths: QemuPaths, spec: VmSpec): Promis
   ]);
 }
 
-/** The last thing QEMU said: the others are warnings. */
+/** QEMU's last line is the error; earlier lines are warnings. */
 export function reasonIn(stderr: string): string {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '' && !line.includes('warning:'));
   const reason = lines.at(-1)?.replace(/^qemu-system-\w+: /, '');
   return reason === undefined ? '' : `: ${reason}`;
 }
 
-/** For a machine that runs: disks whose source is to be made are made. */
+/** Prepares the disks of a running VM, and generates ISOs where needed. */
 export const readyWhileRunning =
   (paths: QemuPaths, spec: VmSpec) =>
   async (disk: DiskSpec): Promise<ReadyDisk> =>
     readyDisk(disk, await discOf(disk, spec, filesOf(paths, spec.key), join(spec.volumePath, 'config')));
 
-/** @returns Undefined for a disk that there is. */
+/** @returns Undefined unless an ISO is generated. */
 async function discOf(disk: DiskSpec, spec: VmSpec, files: VmFiles, agentFolder: string | undefined): Promise<string | undefined> {
   if ('path' in disk.source) return undefined;
   return makeIso(disk.source.made, { spec, runFolder: files.folder, agentFolder });

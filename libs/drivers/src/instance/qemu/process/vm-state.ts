@@ -7,10 +7,10 @@ import type { VmNicSpec } from '../../spec/nic.js';
 /** Of the clock in /proc, on every Linux that Debian runs on. */
 const TICKS_PER_SECOND = 100;
 
-/** A machine without an agent tells nothing of its processes. */
+/** Without an agent the number of processes is unknown. */
 const UNKNOWN_PROCESSES = -1;
 
-/** A running machine, and what its times count from. */
+/** A running VM, and what its times count from. */
 export interface SeenVm {
   readonly spec: VmSpec;
   readonly handle: InstanceHandle;
@@ -19,7 +19,7 @@ export interface SeenVm {
   readonly bootedAtMs: number;
 }
 
-/** What the host knows of a running machine, for guests without an agent. */
+/** What the host knows of a running VM, for guests without an agent. */
 export async function hostState(machine: SeenVm): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
   const { spec, handle, startTicks, memoryBytes, bootedAtMs } = machine;
   const [stat, status] = await Promise.all(['stat', 'status'].map((file) => readFile(`/proc/${handle.pid}/${file}`, 'utf8')));
@@ -45,7 +45,7 @@ export function cpuSeconds(stat: string): number {
 /** A whole number: stock clients read nothing else. */
 export const cpuNanoseconds = (stat: string): number => Math.round(cpuSeconds(stat) * 1e9);
 
-/** Seen from the guest: what its host side received it has sent. */
+/** From the guest's view: what the host side received, the guest has sent. */
 async function networkOf({ hostName, hwaddr }: VmNicSpec): Promise<InstanceStateNetwork> {
   // Best effort: sysfs answers ENOENT, ENODEV or EINVAL for an interface that is being removed.
   const read = async (file: string): Promise<string> =>
@@ -71,7 +71,7 @@ async function networkOf({ hostName, hwaddr }: VmNicSpec): Promise<InstanceState
   };
 }
 
-/** A guest does not know what the host calls its interfaces. */
+/** Adds the host's names of the NICs, which the guest does not know. */
 export function namedForHost(found: InstanceState['network'], { nics }: Pick<VmSpec, 'nics'>): InstanceState['network'] {
   const hostNameOf = (hwaddr: string): string => nics.find((nic) => nic.hwaddr.toLowerCase() === hwaddr.toLowerCase())?.hostName ?? '';
   return Object.fromEntries(

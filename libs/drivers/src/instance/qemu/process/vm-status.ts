@@ -1,11 +1,11 @@
 import type { RunningVm } from './running-vm.js';
 
-/** What QEMU says of a guest that was stopped, or sent away. */
+/** QEMU's states for a guest that is paused or was migrated away. */
 export const STANDING_STILL: ReadonlySet<string> = new Set(['paused', 'postmigrate', 'finish-migrate']);
 
-/** What QEMU says of itself until the driver lets the guest run. */
+/** QEMU's states before the driver first resumes the guest. */
 export const UNFINISHED: ReadonlySet<string> = new Set(['prelaunch', 'inmigrate']);
 
-/** In the words of QEMU. */
+/** QEMU's run state. */
 export const statusOf = async ({ monitor }: RunningVm): Promise<string> =>
   (await monitor.run<{ readonly status: string }>('query-status')).status;

@@ -21,7 +21,7 @@ async function preparedFile(spec: VmSpec): Promise<string> {
   return firmware.nvram;
 }
 
-/** The file of a running machine, which must not be replaced. */
+/** The file of a running VM, which must not be replaced. */
 async function fileInUse({ volumePath, config }: VmSpec): Promise<string> {
   const target = isTrue(config['security.csm']) ? undefined : await ifPresent(readlink(join(volumePath, NVRAM)));
   if (target === undefined) throw withoutUefi();

@@ -1,0 +1,99 @@
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { isPresent } from '../../../host/if-present.js';
+import type { DriverEvents, InstanceRef } from '../../driver.js';
+import type { VmSpec } from '../../spec/instance-spec.js';
+import { Proxies } from '../../proxies/proxies.js';
+import { AgentLinks } from '../hotplug/agent-links.js';
+import type { GuestAgents } from '../guest-agents.js';
+import { KnownVms } from '../process/known-vms.js';
+import { HelperProcesses } from '../host/helper-processes.js';
+import { VmNics } from '../hotplug/vm-nics.js';
+import { type QemuPaths } from '../process/vm-start.js';
+import { PciPassthrough } from '../devices/pci-passthrough.js';
+import { lookAtQemu, type QemuHost } from '../host/qemu-host.js';
+
+/** A file in a VM's run directory, at both ends of a live migration. */
+const MOVING = 'moving';
+
+/** The driver's state: the host, the running VMs, and the resources that each of them has on the host. */
+export class QemuRuntime {
+  /** Undefined until the driver is open. */
+  events: DriverEvents | undefined;
+  readonly vms: KnownVms;
+  readonly proxies: Proxies;
+  readonly links: AgentLinks;
+  private host: QemuHost | undefined;
+
+  constructor(
+    readonly paths: QemuPaths,
+    readonly agents: GuestAgents | undefined,
+    private readonly architecture: string | undefined,
+  ) {
+    this.links = new AgentLinks(paths, agents);
+    // Proxies of VMs are NAT rules: there is no process to wait for.
+    this.proxies = new Proxies(paths, () => Promise.resolve());
+    this.vms = new KnownVms(paths, {
+      reset: (ref) => this.agents?.disconnect(ref),
+      failing: (ref, isFailing) => this.events?.failing?.(ref, isFailing),
+      problem: (ref, problem) => this.events?.problem?.(ref, problem),
+      diskLost: (ref, loss, concerns) => this.events?.diskLost?.(ref, loss, concerns),
+      stopped: (ref, target) => this.events?.stopped(ref, target),
+    });
+  }
+
+  async probeHost(): Promise<QemuHost> {
+    return (this.host = await lookAtQemu(this.architecture));
+  }
+
+  async knownHost(): Promise<QemuHost> {
+    return this.host ?? this.probeHost();
+  }
+
+  nicsOf({ key }: Pick<InstanceRef, 'key'>): VmNics {
+    return new VmNics(this.paths.runDir, key);
+  }
+
+  functionsOf({ key }: Pick<InstanceRef, 'key'>): PciPassthrough {
+    return new PciPassthrough(this.paths.runDir, key);
+  }
+
+  helpersOf({ key }: Pick<InstanceRef, 'key'>): HelperProcesses {
+    return new HelperProcesses(this.paths, key);
+  }
+
+  /** @throws Fault `invalid` with what is missing */
+  async usableHost({ architecture }: Pick<VmSpec, 'architecture'>): Promise<QemuHost> {
+    // A missing package may have been installed since.
+    if (this.host === undefined || this.host.reason !== '') this.host = await lookAtQemu(this.architecture);
+    if (this.host.reason !== '') throw new Fault('invalid', this.host.reason);
+    if (architecture !== this.host.architecture)
+      throw new Fault('invalid', `Virtual vms for ${architecture} cannot run on a ${this.host.architecture} server`);
+    return this.host;
+  }
+
+  /** Whether the VM may run on a different member, too. The daemon then decides where it resumes. */
+  isMoving({ key }: Pick<InstanceRef, 'key'>): Promise<boolean> {
+    return isPresent(join(this.paths.runDir, key, MOVING));
+  }
+
+  async markMoving({ key }: Pick<InstanceRef, 'key'>): Promise<void> {
+    await writeFile(join(this.paths.runDir, key, MOVING), '');
+  }
+
+  async unmarkMoving({ key }: Pick<InstanceRef, 'key'>): Promise<void> {
+    await rm(join(this.paths.runDir, key, MOVING), { force: true });
+  }
+
+  async release({ id, key }: InstanceRef): Promise<void> {
+    if (this.vms.has(key)) throw new Fault('internal', 'The instance is still running');
+    await this.agents?.release({ id, key });
+    await this.proxies.end(key);
+    await this.nicsOf({ key }).clear();
+    await this.functionsOf({ key }).giveBack();
+    await this.helpersOf({ key }).end();
+    await this.helpersOf({ key }).confinement.unload();
+    await rm(join(this.paths.runDir, key), { recursive: true, force: true });
+  }
+}

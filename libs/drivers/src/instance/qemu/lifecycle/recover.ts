@@ -1,0 +1,32 @@
+import type { InstanceHandle, InstanceRef } from '../../driver.js';
+import { endVm } from '../process/vm-end.js';
+import { filesOf } from '../process/vm-start.js';
+import { STANDING_STILL, statusOf, UNFINISHED } from '../process/vm-status.js';
+import { endSnapshot } from '../nbd/snapshot-server.js';
+import { RunningVm } from '../process/running-vm.js';
+import { cancelTransfer } from '../migration/saved-state.js';
+
+import type { QemuRuntime } from './qemu-runtime.js';
+
+/** Finds a VM that an earlier daemon started, and settles what that daemon left unfinished. */
+export async function recoverVm(runtime: QemuRuntime, ref: InstanceRef): Promise<InstanceHandle | undefined> {
+  const vm = await runtime.vms.findAgain(ref);
+  if (vm === undefined) return undefined;
+  if (!(vm instanceof RunningVm)) return { pid: vm.pid, isUnresponsive: true };
+  vm.id = ref.id;
+  await endSnapshot(vm.monitor, filesOf(runtime.paths, ref.key).folder);
+  const status = await statusOf(vm);
+  // Its daemon died while it copied the memory. One that was moving may run elsewhere: the daemon decides later.
+  if (STANDING_STILL.has(status) && !(await runtime.isMoving(ref))) {
+    const wasCopied = (await cancelTransfer(vm.monitor)) || status === 'postmigrate';
+    if (wasCopied) await vm.monitor.run('cont');
+  }
+  if (!UNFINISHED.has(status)) {
+    await Promise.all([vm.health.look(), vm.lostDisks.catchUp()]);
+    return { pid: vm.process.pid, ...(vm.health.isFailing ? { isFailing: true } : {}) };
+  }
+  // Its daemon died while it started: the guest has not run a single instruction.
+  vm.isSilent = true;
+  await endVm(vm);
+  return undefined;
+}
