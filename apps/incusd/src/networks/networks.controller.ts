@@ -15,10 +15,10 @@ import { NetworkRemoveService } from './lifecycle/network-remove.service.js';
 import { NetworkRenameService } from './lifecycle/network-rename.service.js';
 import { NetworkUpdateService } from './lifecycle/network-update.service.js';
 
-/** The contract leaves the project out of these, even when listing all projects. */
+/** Incus leaves the project out of these, even when listing all projects. */
 const urlOf = (name: string): string => `/1.0/networks/${name}`;
 
-/** The member whose part is meant; empty: the network as a whole. */
+/** The member that a request targets. Empty means the network as a whole. */
 const targetOf = (query: URLSearchParams): string => query.get('target') ?? '';
 
 @Controller('1.0/networks')

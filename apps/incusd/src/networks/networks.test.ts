@@ -23,7 +23,7 @@ const configUp = (name: string): Readonly<Record<string, string>> | undefined =>
   slice.driver.running().find(({ spec }) => spec.name === name)?.spec.config;
 
 describe('creating a network', () => {
-  test('fills in what was left out, brings it up and announces it', async () => {
+  test('fills in defaults, starts the network and emits an event', async () => {
     const reply = await slice.ask('POST', '/1.0/networks', { name: 'br0', description: 'd' });
     expect([reply.status, reply.location]).toEqual([201, '/1.0/networks/br0']);
     const network = await get('br0');
@@ -92,7 +92,7 @@ describe('creating a network', () => {
     expect([reply.status, reply.error]).toEqual([409, 'Network "br0" already exists']);
   });
 
-  test('keys of one member are stored for it alone', async () => {
+  test('member-specific keys are stored for that member only', async () => {
     await create('br0', { ...PLAIN, 'bridge.external_interfaces': 'nothere0' });
     const rows = await slice.store.read((view) =>
       view.all('SELECT key, node_id FROM networks_config WHERE key IN (?, ?) ORDER BY key', 'bridge.external_interfaces', 'ipv4.address'),
@@ -162,7 +162,7 @@ describe('users of a network', () => {
     );
   });
 
-  test('are instances, once per interface, and profiles, once', async () => {
+  test('are instances, once per NIC, and profiles, once', async () => {
     await slice.addInstance('c1', { parent: 'br0', nictype: 'bridged' });
     // Its own eth0 hides the profile's, so eth0 counts as parent= and eth1 comes from the profile.
     await slice.sql(`INSERT INTO instances_profiles (id, instance_id, profile_id, apply_order) VALUES (1, 1, 2, 1)`);
@@ -179,7 +179,7 @@ describe('users of a network', () => {
     expect(running()).toEqual(['br0']);
   });
 
-  test('are told apart by project', async () => {
+  test('are distinguished by project', async () => {
     await slice.sql(
       `INSERT INTO projects (id, name, description) VALUES (2, 'own', ''), (3, 'shared', '')`,
       `INSERT INTO projects_config (project_id, key, value) VALUES (2, 'features.networks', 'true')`,
@@ -238,7 +238,7 @@ describe('a start of the daemon', () => {
     slice = await NetworksSlice.start(slice.dir);
   };
 
-  test('brings everything up again', async () => {
+  test('starts all networks again', async () => {
     await create('br0');
     await restart();
     expect(running()).toEqual([]);
@@ -246,7 +246,7 @@ describe('a start of the daemon', () => {
     expect(running()).toEqual(['br0']);
   });
 
-  test('goes on without a network that cannot be brought up, which the next change repairs', async () => {
+  test('continues when a network cannot start, and the next change repairs that network', async () => {
     await create('br0');
     await restart();
     slice.driver.failures.converge = 'no';
@@ -268,7 +268,7 @@ describe('a start of the daemon', () => {
     expect(slice.actions()).toEqual(['network-created /1.0/networks/br0']);
   });
 
-  test('removes from the host what the database does not know', async () => {
+  test('removes networks from the host that are not in the database', async () => {
     await create('br0');
     mkdirSync(join(slice.dir, 'networks/br0'), { recursive: true });
     await slice.sql('DELETE FROM networks');
@@ -276,7 +276,7 @@ describe('a start of the daemon', () => {
     expect(running()).toEqual([]);
   });
 
-  test('a shutdown of everything takes networks down, a mere stop does not', async () => {
+  test('a full shutdown takes networks down, a stop of the daemon does not', async () => {
     await create('br0');
     slice.reconciler.stop();
     expect(running()).toEqual(['br0']);
@@ -368,7 +368,7 @@ describe('reading', () => {
 });
 
 describe('what NICs get from a network', () => {
-  test('its bridge and MTU, by name or as parent; or the plain interface', async () => {
+  test('the bridge and its MTU, by network name or as parent, or an unmanaged interface', async () => {
     await create('br0', { ...PLAIN, 'bridge.mtu': '1400' });
     const expected = { parent: 'br0', mtu: 1400, network: 'br0', hairpin: false };
     expect(await slice.nics.attachment('default', { type: 'nic', network: 'br0' })).toEqual(expected);
@@ -398,7 +398,7 @@ describe('what NICs get from a network', () => {
   });
 });
 
-test('what only OVN networks have is refused in the words of the contract', async () => {
+test('load balancers and peers of a bridge are refused with the messages of Incus', async () => {
   await create('br0');
   for (const [path, feature] of [
     ['load-balancers', 'load balancers'],

@@ -18,7 +18,7 @@ const UPLINK = {
 const create = (name: string, type: string, config: Readonly<Record<string, string>>) =>
   slice.ask('POST', '/1.0/networks', { name, type, config });
 
-test('a physical network keeps what OVN networks need to know of it', async () => {
+test('a physical network stores the keys that make it an uplink', async () => {
   expect((await create('a-long-name-for-an-uplink', 'physical', UPLINK)).status).toBe(201);
   expect(await slice.ok('GET', '/1.0/networks/a-long-name-for-an-uplink')).toMatchObject({ type: 'physical', config: UPLINK });
   const { metadata } = await slice.ask('GET', '/1.0/network-allocations');
@@ -36,7 +36,7 @@ test.each([
   expect([reply.status, reply.error]).toEqual([400, expect.stringContaining(complaint)]);
 });
 
-test('a physical network has its interface for itself, VLANs of it apart', async () => {
+test('two physical networks cannot share an interface, except on different VLANs', async () => {
   const inUse = 'Parent interface "eth1" in use by another network';
   await create('five', 'physical', { parent: 'eth1', vlan: '5' });
   expect((await create('six', 'physical', { parent: 'eth1', vlan: '6' })).status).toBe(201);
@@ -48,7 +48,7 @@ test('a physical network has its interface for itself, VLANs of it apart', async
   await slice.ok('PATCH', '/1.0/networks/six', { config: { vlan: '7' } });
 });
 
-test('its parent stays while something is on it', async () => {
+test('the parent of a physical network cannot change while the network is in use', async () => {
   await create('up', 'physical', { parent: 'eth1' });
   await slice.addInstance('c1', { network: 'up', hwaddr: '10:66:6a:00:00:02' });
   expect((await slice.ask('PATCH', '/1.0/networks/up', { config: { parent: 'eth2' } })).error).toBe(

@@ -1,4 +1,4 @@
-/** `/1.0/network-address-sets`. Fields are in the order of the contract. */
+/** `/1.0/network-address-sets`. Fields are in Incus' order. */
 
 import type { ConfigMap } from '../values/config-map.js';
 

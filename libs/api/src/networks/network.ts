@@ -1,11 +1,11 @@
-/** `/1.0/networks` and `/1.0/network-allocations`. Fields are in the order of the contract. */
+/** `/1.0/networks` and `/1.0/network-allocations`. Fields are in Incus' order. */
 
 import type { ConfigMap } from '../values/config-map.js';
 
 export interface NetworksPost extends NetworkPut {
   name: string;
   type: string;
-  /** Values that single cluster members get, by their names. Extension `x_member_config`; not in the contract. */
+  /** Member-specific keys, by member name. Extension `x_member_config`, which Incus does not have. */
   x_member_config?: Record<string, ConfigMap>;
 }
 
@@ -39,7 +39,7 @@ export interface NetworkLease {
   location: string;
 }
 
-/** `GET /1.0/networks/{name}/state`. Optional parts are null, as the contract has them. */
+/** `GET /1.0/networks/{name}/state`. Optional parts are null, as in Incus. */
 export interface NetworkState {
   addresses: NetworkStateAddress[];
   counters: NetworkStateCounters | null;

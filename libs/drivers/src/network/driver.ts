@@ -9,41 +9,41 @@ export interface NetworkSpec {
   readonly project: string;
   readonly name: string;
   readonly config: Readonly<Record<string, string>>;
-  /** The access lists that `security.acls` names, in its order. Default: none. */
+  /** The ACLs that `security.acls` names, in its order. Default: none. */
   readonly acls?: readonly AclRules[];
   /** Addresses of this member whose traffic goes to instances. Default: none. */
   readonly forwards?: readonly AddressForward[];
-  /** Of an OVN network, what it has with others. */
+  /** Only for networks that are routed by an uplink. */
   readonly overlay?: OverlaySpec;
 }
 
-/** What an OVN network has that bridges do not. */
+/** The objects that a network with a router of its own depends on. */
 export interface OverlaySpec {
-  /** Undefined: it is isolated. */
+  /** Undefined for an isolated network. */
   readonly uplink: OvnUplink | undefined;
-  /** Access lists of its project. */
+  /** All ACLs of its project. */
   readonly acls: readonly OvnAcl[];
   readonly loadBalancers: readonly OvnLoadBalancer[];
   readonly peers: readonly OvnPeer[];
-  /** Ways to networks of other OVN deployments. Default: none. */
+  /** The transit switches that connect it to other OVN deployments. Default: none. */
   readonly transits?: readonly OvnTransit[];
-  /** Ids of the members that have the network. */
+  /** The IDs of the members that have the network. */
   readonly members: readonly number[];
-  /** Ids of those that may pass on its packets to the uplink. Default: all. */
+  /** The IDs of the members that may be its gateway to the uplink. Default: all. */
   readonly gateways?: readonly number[];
 }
 
 export interface AddressForward {
   readonly listenAddress: string;
-  /** `target_address` gets what no port rule is about. */
+  /** `target_address` gets the traffic that matches no port. */
   readonly config: Readonly<Record<string, string>>;
   readonly ports: readonly NetworkForwardPort[];
 }
 
-/** Rules of an access list, by where packets go as the instances see it. */
+/** The rules of an ACL. Directions are from the view of the instances. */
 export type AclRules = Readonly<Record<'ingress' | 'egress', readonly NetworkAclRule[]>>;
 
-/** A NIC's place on a managed network, for static leases and names. */
+/** A NIC on a managed network, for static leases and DNS names. */
 export interface NicReservation {
   /** Instance name on disk (`name` or `project_name`). */
   readonly instanceKey: string;
@@ -58,48 +58,49 @@ export interface NicReservation {
    * in the configuration, the driver picks one and keeps it.
    */
   readonly pin?: readonly (4 | 6)[];
-  /** Of an instance that is being made: fixed addresses that another interface has stay that one's. */
+  /** For an instance that is being created: fixed addresses that another NIC has stay with that NIC. */
   readonly yields?: boolean;
-  /** Names the interface in OVN, whatever the instance is called. */
+  /** Names the NIC's port in OVN. It stays the same when the instance is renamed. */
   readonly portKey?: string;
   /** On an OVN network, the addresses that the database has for it: `volatile.NAME.last_state.ip_addresses`. */
   readonly storedAddresses?: readonly string[];
-  /** Options of the device, for networks that carry them out themselves. */
+  /** The options of the device, for networks that enforce them themselves. */
   readonly config?: Readonly<Record<string, string>>;
 }
 
 export type NicRelease = Pick<NicReservation, 'instanceKey' | 'device'> &
   Partial<Pick<NicReservation, 'hwaddr' | 'dnsName' | 'portKey'>> & {
-    /** Only the reservation ends: what was leased to the interface by DHCP runs out by itself. */
+    /** Ends only the reservation. The NIC's DHCP leases expire by themselves. */
     readonly keepsLeases?: boolean;
   };
 
-/** What is reserved for a NIC in the end. */
+/** The addresses that were reserved for a NIC. */
 export interface ReservedAddresses {
   readonly ipv4: string | undefined;
   readonly ipv6: string | undefined;
 }
 
-/** A member that can name DHCP clients of a network, as for `GET …/leases`. */
+/** A NIC whose DHCP leases `GET …/leases` may show. */
 export interface KnownNic {
   readonly hostname: string;
   readonly hwaddr: string;
   readonly ipv4: string | undefined;
   readonly ipv6: string | undefined;
-  /** The member its instance is on. Default: the one asked. */
+  /** The member that its instance is on. Default: the member that lists the leases. */
   readonly location?: string;
 }
 
 /** Runs managed networks of one type on this member. */
 export interface NetworkDriver {
   readonly type: string;
-  /** @throws Fault `invalid` with the contract's text. */
+  /** @throws Fault `invalid` with Incus' message. */
   checkName(name: string): void;
   /** @throws Fault `invalid` naming the key. */
   validate(name: string, config: Readonly<Record<string, string>>): void;
   /**
-   * Whether the addresses of a valid configuration fit together.
-   * @param former What the network has already: it is not judged again. @throws Fault `invalid` naming the key.
+   * Checks that the addresses of a valid configuration fit together.
+   * @param former The stored configuration. Its values are not checked again.
+   * @throws Fault `invalid` naming the key.
    */
   validateAddresses(name: string, config: Readonly<Record<string, string>>, former?: Readonly<Record<string, string>>): void;
   /**
@@ -109,13 +110,13 @@ export interface NetworkDriver {
   fill(name: string, config: Readonly<Record<string, string>>, taken?: readonly string[]): Promise<Readonly<Record<string, string>>>;
   /** For update: replaces `auto` only. A key that was unset stays so. */
   resolveAuto(name: string, config: Readonly<Record<string, string>>, taken?: readonly string[]): Promise<Readonly<Record<string, string>>>;
-  /** Makes the host match the spec, from whatever it is now: create, update and start are one. @throws Fault, PartlyApplied */
+  /** Makes the host match the spec from any state. It serves to create, update and start a network. @throws Fault, PartlyApplied */
   converge(network: NetworkSpec, reservations: readonly NicReservation[]): Promise<void>;
-  /** Replaces what the firewall does for the network, all at once, and touches nothing else of it. @throws Fault, PartlyApplied */
+  /** Replaces the network's firewall rules atomically, and changes nothing else. @throws Fault, PartlyApplied */
   applyRules(network: NetworkSpec, reservations: readonly NicReservation[]): Promise<void>;
   /**
-   * As {@link applyRules}, when nothing but access lists of {@link OverlaySpec} has changed.
-   * @returns Whether the network is there; if not, all of it has to be made.
+   * As {@link applyRules}, when only the ACLs of {@link OverlaySpec} have changed.
+   * @returns False if the network is missing. The caller then applies all rules.
    */
   applyAcls?(network: NetworkSpec): Promise<boolean>;
   /** Removes everything from the host: interface, processes, firewall rules, files. Safe to repeat. */
@@ -129,14 +130,16 @@ export interface NetworkDriver {
   stop(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
   /**
    * Stops the network and moves its files to the new name, leases included. `converge` under the new name starts it.
-   * @throws Fault when the new name is an interface's already.
+   * @throws Fault if an interface already has the new name
    */
   rename(network: Pick<NetworkSpec, 'id' | 'name'>, newName: string): Promise<void>;
   /** With `appliesAfterCommit`: checks a NIC that is about to be committed, and changes nothing. @throws Fault if it would not fit */
   admit?(network: NetworkSpec, nic: NicReservation): Promise<void>;
   /** Sets a NIC's static lease and name, live. @returns its addresses, with those picked for `pin`. */
   reserve(network: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses>;
-  /** The NIC is gone for good: forgets its static lease, and ends the leases it holds where `hwaddr` or `dnsName` tell them, unless they are to stay. */
+  /**
+   * Removes the static lease of a deleted NIC. Unless `keepsLeases` is set, it also ends the DHCP leases that match `hwaddr` or `dnsName`.
+   */
   release(network: NetworkSpec, nic: NicRelease): Promise<void>;
   leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]>;
   state(network: Pick<NetworkSpec, 'id' | 'name' | 'config'>): Promise<NetworkState>;

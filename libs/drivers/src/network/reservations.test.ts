@@ -30,21 +30,21 @@ describe('static entries', () => {
     expect(() => hostFileName({ instanceKey: '../x', device: 'eth0' })).toThrow('Invalid instance name');
   });
 
-  test('what is being made leaves a fixed address to who has it', () => {
+  test('a new instance leaves a fixed address to the NIC that has it', () => {
     const other = { hwaddr: '10:66:6a:00:00:0b', ipv4: '10.1.2.9', ipv6: undefined, name: 'web0' };
     const there = { reserved: new Map([['web0.eth0', other]]), leases: [] };
     expect(yielded({ ...nic, ipv4: '10.1.2.9', ipv6: 'fd42::9' }, there)).toMatchObject({ ipv4: undefined, ipv6: 'fd42::9' });
     expect(yielded({ ...nic, ipv4: '10.1.2.10' }, there).ipv4).toBe('10.1.2.10');
-    // Under another name it is the same interface.
+    // After a rename it is still the same NIC.
     expect(yielded({ ...nic, hwaddr: other.hwaddr, ipv4: '10.1.2.9' }, there).ipv4).toBe('10.1.2.9');
   });
 
-  test('names of the host that mean the guest itself are not served', () => {
+  test('loopback names of the host are not served', () => {
     const hosts = '127.0.0.1 localhost\n127.0.1.1\tbox.lan box\n::1 localhost\n# lab\n10.1.1.1 db.lan\nfd00::1 db.lan\n';
     expect(servedNames(hosts)).toBe('# lab\n10.1.1.1 db.lan\nfd00::1 db.lan\n');
   });
 
-  test('slashes in device names do not leave the folder nor collide', () => {
+  test('slashes in device names do not leave the directory nor collide', () => {
     expect(hostFileName({ instanceKey: 'web1', device: 'a/b' })).toBe('web1.a-b');
     expect(hostFileName({ instanceKey: 'web1', device: 'a-b' })).toBe('web1.a--b');
   });
@@ -58,7 +58,7 @@ describe('static entries', () => {
     expect([...hostFiles(copies, 'managed').keys()]).toEqual(['web1.eth0', 'web3.eth0']);
   });
 
-  test('a line reads back', () => {
+  test('a written hosts line is parsed back', () => {
     expect(parseHostLine('10:66:6a:00:00:0a,10.1.2.9,[fd42::9],web1\n')).toEqual({
       hwaddr: '10:66:6a:00:00:0a',
       ipv4: '10.1.2.9',
@@ -75,11 +75,11 @@ describe('pinned addresses', () => {
   const v4 = (last: number): bigint => parseIp(`10.1.2.${last}`)?.value ?? 0n;
   const text = (address: ReturnType<typeof allocateAddress>): string | undefined => (address === undefined ? undefined : formatIp(address));
 
-  test('the first free address, past the gateway and what is taken', () => {
+  test('a NIC gets the first address that is neither the gateway nor in use', () => {
     expect(text(allocateAddress(settings, 4, hwaddr, { ...none, used: new Set([v4(2), v4(3)]) }))).toBe('10.1.2.4');
   });
 
-  test('the one it has stays while it fits the network', () => {
+  test('a NIC keeps its address while that is in the subnet', () => {
     expect(text(allocateAddress(settings, 4, hwaddr, { ...none, own: parseIp('10.1.2.6') }))).toBe('10.1.2.6');
     expect(text(allocateAddress(settings, 4, hwaddr, { ...none, own: parseIp('10.7.7.7'), leased: parseIp('10.1.2.5') }))).toBe('10.1.2.5');
   });
@@ -90,13 +90,13 @@ describe('pinned addresses', () => {
     expect(text(allocateAddress(ranged, 6, hwaddr, none))).toBe('fd42::10');
   });
 
-  test('no DHCP, no address; no room, an error', () => {
+  test('a network without DHCP gives no address, and a full range is an error', () => {
     expect(allocateAddress(bridgeSettings('br0', { ...config, 'ipv4.dhcp': 'false' }), 4, hwaddr, none)).toBeUndefined();
     const full = new Set([2, 3, 4, 5, 6].map(v4));
     expect(() => allocateAddress(settings, 4, hwaddr, { ...none, used: full })).toThrow('No available IP could not be found');
   });
 
-  test('from the files of the network', () => {
+  test('addresses in use are read from the files of the network', () => {
     const reserved = new Map([['other.eth0', parseHostLine('10:66:6a:00:00:0b,10.1.2.2,other')]]);
     const leases = [{ address: '10.1.2.3', hostname: 'x', hwaddr: '10:66:6a:00:00:0c', iaid: '', clientId: '' }];
     expect(pinAddresses(settings, { ...nic, pin: [4] }, { reserved, leases })).toMatchObject({ ipv4: '10.1.2.4', ipv6: undefined });
@@ -105,7 +105,7 @@ describe('pinned addresses', () => {
 });
 
 describe('pid file', () => {
-  test('reads back, and the stock daemon reads its pid', () => {
+  test('is parsed back, and has the pid where Incus reads it', () => {
     const text = pidFile({ pid: 4711, startTicks: '123456', args: ['--pid-file=', 'x: y'] });
     expect(parsePidFile(text)).toEqual({ pid: 4711, startTicks: '123456' });
     expect(text).toContain('\npid: 4711\n');

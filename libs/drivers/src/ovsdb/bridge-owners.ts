@@ -3,7 +3,10 @@ import { conflict } from '@incus/base/fault.js';
 import { isSameLineage } from '@incus/base/lineage.js';
 import { mapEntries, type OvsdbRow } from './ovsdb-values.js';
 
-/** Who creates a bridge of Open vSwitch. It stays ours while one of the two is the same: a daemon can join a different cluster. */
+/**
+ * Identifies the creator of an Open vSwitch bridge. A bridge is ours if either field matches, because a daemon can join a different
+ * cluster.
+ */
 export interface BridgeOwner {
   readonly cluster: string;
   readonly daemon: string;
@@ -37,7 +40,7 @@ export interface UplinkFacts {
   readonly isBorrowed: boolean;
 }
 
-/** @throws Fault `conflict` if somebody else has mapped the uplink's name to a different bridge */
+/** @throws Fault `conflict` if someone else has mapped the uplink's name to a different bridge */
 export function requireFreeMapping({ uplink, bridge, bridges, mapped, isBorrowed }: UplinkFacts, owner: BridgeOwner): void {
   if (mapped === undefined || mapped === bridge || isBorrowed) return;
   const row = bridges.find(({ name }) => name === mapped);
@@ -50,7 +53,7 @@ export function requireFreeMapping({ uplink, bridge, bridges, mapped, isBorrowed
 /**
  * For a bridge that this daemon creates.
  * @param port The interface that is to be its port, and the bridge that has it now.
- * @throws Fault `conflict` if the bridge, the interface or the mapping belongs to somebody else
+ * @throws Fault `conflict` if the bridge, the interface or the mapping belongs to someone else
  */
 export function requireFreeBridge(
   facts: UplinkFacts,

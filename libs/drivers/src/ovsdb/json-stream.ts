@@ -1,6 +1,6 @@
 const [QUOTE, BACKSLASH, OPEN, CLOSE] = [0x22, 0x5c, 0x7b, 0x7d];
 
-/** Cuts a stream of JSON objects that nothing separates into its messages (RFC 7047, section 4). */
+/** Splits a stream of JSON objects without separators into messages (RFC 7047, section 4). */
 export class JsonStream {
   private pending: string[] = [];
   private depth = 0;

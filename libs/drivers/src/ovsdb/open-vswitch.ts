@@ -6,7 +6,7 @@ import { mapEntries, ovsdbMap, ovsdbSet, ovsdbUuid, type OvsdbRow, referredRows 
 
 const DATABASE = 'Open_vSwitch';
 
-/** What OVN knows of this host. */
+/** This host's OVN settings in Open vSwitch. */
 export interface Chassis {
   /** The host's name in OVN. */
   readonly name: string;
@@ -26,11 +26,11 @@ const OPEN_MS = 10_000;
 /** A port of a bridge, for an interface of the host. */
 export interface SwitchPort {
   readonly bridge: string;
-  /** Of the interface. */
+  /** The name of the interface. */
   readonly name: string;
-  /** Name of the logical port that it is for OVN. */
+  /** The name of its logical port in OVN. */
   readonly logicalPort?: string;
-  /** The interface goes with its port. Says how it was made, or `true`. Default: it stays. */
+  /** If set, the interface is deleted with its port. The value describes how it was created, or is `true`. */
   readonly made?: string | undefined;
 }
 
@@ -62,7 +62,7 @@ export class OpenVSwitch {
     });
   }
 
-  /** Changes nothing. @throws Fault `conflict` if the bridge, the interface or the uplink's mapping belongs to somebody else */
+  /** Changes nothing. @throws Fault `conflict` if the bridge, the interface or the uplink's mapping belongs to someone else */
   async requireFreeUplink(uplink: string, port: SwitchPort, owner: BridgeOwner): Promise<void> {
     await this.with(async (connection) => {
       const facts = await uplinkFacts(connection, uplink, port.bridge);
@@ -72,7 +72,7 @@ export class OpenVSwitch {
     });
   }
 
-  /** Makes a bridge that leads to an uplink, and says so to OVN. Safe to repeat. Call {@link requireFreeUplink} first. */
+  /** Creates the bridge for an uplink and adds it to OVN's bridge mappings. Safe to repeat. Call {@link requireFreeUplink} first. */
   async connectUplink(uplink: string, port: SwitchPort, owner: BridgeOwner): Promise<void> {
     await this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
@@ -91,7 +91,7 @@ export class OpenVSwitch {
     });
   }
 
-  /** Tells OVN that a bridge of the operator is an uplink. Safe to repeat. @param bridge Undefined: it no longer is. */
+  /** Maps an uplink to a bridge of the operator. Safe to repeat. @param bridge Undefined removes the mapping. */
   async mapUplink(uplink: string, bridge: string | undefined, owner: BridgeOwner): Promise<void> {
     await this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
@@ -105,7 +105,7 @@ export class OpenVSwitch {
     });
   }
 
-  /** Removes the bridge of an uplink and its mapping, if the bridge is ours. Safe to repeat. @returns Whether it was. */
+  /** Removes the bridge of an uplink and its mapping, if the bridge is ours. Safe to repeat. @returns Whether it was ours. */
   disconnectUplink(uplink: string, owner: BridgeOwner): Promise<boolean> {
     return this.with(async (connection) => {
       const { uuid, ids } = await settings(connection);
@@ -120,8 +120,8 @@ export class OpenVSwitch {
   }
 
   /**
-   * Also one that was on another bridge. Set the interface up or down first: when a switch in user space opens it, it reads the flags
-   * and writes them back, which undoes a change in between. If the interface does not exist yet, see {@link untilOpened}.
+   * Adds a port, or moves it from a different bridge. Set the interface up or down first: a switch in user space reads its flags and writes
+   * them back, which undoes a change in between. If the interface does not exist yet, see {@link untilOpened}.
    */
   attach(port: SwitchPort): Promise<void> {
     return this.with((connection) => addPort(connection, port));
@@ -140,7 +140,7 @@ export class OpenVSwitch {
     });
   }
 
-  /** Interfaces whose logical ports begin so. */
+  /** The interfaces whose logical ports have this prefix. */
   attached(prefix: string): Promise<Pick<SwitchPort, 'name' | 'made'>[]> {
     return this.with(async (connection) => {
       const [result] = await connection.transact(DATABASE, [
@@ -191,12 +191,12 @@ async function settings(connection: OvsdbConnection): Promise<{ readonly uuid: s
   return { uuid: idOf(row), ids: mapEntries(row['external_ids']) };
 }
 
-/** Note at an interface: it was made for its port. */
+/** In an interface's `external_ids`: the daemon created it for its port. */
 const MADE = 'incus-made';
 
 const MAPPINGS = 'ovn-bridge-mappings';
 
-/** Tells the daemon's mappings to bridges of the operator from the operator's own. */
+/** Distinguishes the mappings that the daemon added for the operator's bridges from the operator's own mappings. */
 const BORROWED = 'incus-borrowed-uplinks';
 
 const mappingsText = (mappings: ReadonlyMap<string, string>): string => [...mappings].map((pair) => pair.join(':')).join(',');
@@ -271,7 +271,7 @@ async function addPort(connection: OvsdbConnection, { bridge, name, logicalPort,
     ...(made === undefined ? {} : { [MADE]: made }),
   });
   if (known !== undefined && referredRows(target['ports']).includes(idOf(known))) {
-    // Others keep notes there, too.
+    // Other programs keep their own `external_ids` there.
     const mutations = [
       ['external_ids', 'delete', ovsdbSet(['iface-id', MADE])],
       ['external_ids', 'insert', ids],

@@ -14,7 +14,7 @@ export interface OvsdbRemote {
   readonly tls?: { readonly ca: string; readonly cert: string; readonly key: string };
 }
 
-/** Of a database server of Open vSwitch or OVN. */
+/** An operation of an OVSDB transaction. */
 export type OvsdbOperation = Readonly<Record<string, unknown>> & { readonly op: string };
 
 export interface OperationResult {
@@ -23,7 +23,7 @@ export interface OperationResult {
   readonly count?: number;
 }
 
-/** A condition in a transaction did not hold: somebody else changed the database. */
+/** A condition in a transaction did not hold: someone else changed the database. */
 export class OvsdbConflict extends Error {
   override readonly name = 'OvsdbConflict';
 }
@@ -42,7 +42,7 @@ interface Waiting {
 }
 
 const CONNECT_MS = 5_000;
-/** A server that is silent for longer is taken for lost. */
+/** A server that is silent for longer counts as lost. */
 const ANSWER_MS = 30_000;
 /** An echo is sent after one such interval without data. After three the server counts as lost, if others can replace it. */
 const PROBE_MS = 5_000;
@@ -63,7 +63,7 @@ export class OvsdbConnection {
   /** Probe intervals since the server last sent data. Counted, not timed: a pause of this process is not the server's fault. */
   private silence = 0;
 
-  /** Told of each notification: the method and its parameters. */
+  /** Called with the method and parameters of each notification. */
   onNotification: (method: string, params: readonly unknown[]) => void = () => undefined;
   onClose: () => void = () => undefined;
 
@@ -192,7 +192,7 @@ export class OvsdbConnection {
   }
 
   private handle({ id, method, params = [], result, error }: Message): void {
-    // The server's question whether anybody is there.
+    // The server's keepalive probe.
     if (method === 'echo') return void this.socket.write(JSON.stringify({ id, result: params, error: null }));
     if (method === 'update') return this.followStatus(params[1] as StatusUpdate);
     if (method !== undefined) return this.onNotification(method, params);
@@ -227,12 +227,12 @@ export async function withOvsdb<T>(remote: OvsdbRemote, work: (connection: Ovsdb
   }
 }
 
-/** A row of a table for which a condition holds. */
+/** A condition that selects the rows with this value in a column. */
 export const whereIs = (column: string, value: OvsdbValue): readonly (readonly [string, string, OvsdbValue])[] => [[column, '==', value]];
 
 const TCP = /^(tcp|ssl):(\[[0-9a-fA-F:.%\w]+\]|[^:]+):(\d+)$/;
 
-/** @returns What is wrong with a list of addresses. */
+/** @returns An error message if a list of addresses is invalid. */
 export function remoteError(addresses: string): string | undefined {
   const wrong = addresses.split(',').find((text) => !/^unix:\/./.test(text.trim()) && !TCP.test(text.trim()));
   return wrong === undefined ? undefined : `Invalid OVSDB address "${wrong.trim()}": use unix:PATH, tcp:HOST:PORT or ssl:HOST:PORT`;

@@ -9,17 +9,17 @@ export interface ReplicaOptions {
   readonly tables: Readonly<Record<string, readonly string[]>>;
   /** Tables that older servers lack, each with the message that refuses a write to it there. */
   readonly optionalTables?: Readonly<Record<string, string>>;
-  /** Which of its rows, by table. Default: all. */
+  /** Conditions that select the rows to follow, by table. Default: all rows. */
   readonly where?: Readonly<Record<string, readonly (readonly [column: string, operator: string, value: string])[]>>;
-  /** Asked at every use: when the setting has changed, there is another connection. */
+  /** Called at every use. If the setting has changed, the replica connects again. */
   readonly remote: () => OvsdbRemote;
-  /** A name that tells a row from all others of its table and outlives its content. Default: it has none. */
+  /** Returns a key that is unique in the row's table and stays when its content changes. Default: rows have no key. */
   readonly keyOf?: (table: string, row: OvsdbRow) => string | undefined;
-  /** Told after each change, also by others, and after each new connection. */
+  /** Called after each change by any client, and after each new connection. */
   readonly onChange?: () => void;
 }
 
-/** Of a row: all of it, or what changed in it, which for large sets is much less. Neither: it was deleted. */
+/** A whole row, or only its changes, which is much less for large sets. With neither, the row was deleted. */
 interface RowUpdate {
   readonly initial?: OvsdbRow;
   readonly insert?: OvsdbRow;
@@ -38,21 +38,21 @@ const PATIENCE_MS = 2_000;
 /**
  * A copy of some tables of a database, kept current by the server.
  *
- * 1. What this client changed is in the copy when `transact` returns.
- * 2. Without a connection there is no copy: `use` makes both, and fails when it cannot.
+ * 1. This client's changes are in the copy when `transact` returns.
+ * 2. Without a connection there is no copy: `use` connects and loads it, or fails.
  */
 export class OvsdbReplica {
   private connection: Promise<OvsdbConnection> | undefined;
   /** As `connection`, but fails early while the server is silent: networks take turns, and must not each wait for it. */
   private awaited: Promise<OvsdbConnection> | undefined;
-  /** Where it leads. */
+  /** The remote of the current connection. */
   private place = '';
   private tables = new Map<string, Map<string, OvsdbRow>>();
   /** Identifiers of rows by table and key. */
   private keys = new Map<string, Map<string, string>>();
-  /** Columns that hold sets and maps, by table: their changes are told as differences. */
+  /** The columns that hold sets and maps, by table. The server sends their changes as differences. */
   private manyValued: ReadonlyMap<string, ReadonlySet<string>> = new Map();
-  /** What new rows have beside what is told of them, by table. */
+  /** The default values that the server omits from new rows, by table. */
   private defaults: ReadonlyMap<string, OvsdbRow> = new Map();
   /** Optional tables that this server lacks, with their messages. */
   private absent: ReadonlyMap<string, string> = new Map();
@@ -90,8 +90,9 @@ export class OvsdbReplica {
 
   /**
    * Changes the database in one transaction.
-   * @param plan Computes it from the copy, and again when somebody else was faster. Nothing to do: no operations.
-   * @returns Whether there was something to do. @throws Fault
+   * @param plan Computes the operations from the copy. It runs again after a concurrent change.
+   * @returns False if there were no operations.
+   * @throws Fault
    */
   async transact(plan: () => readonly OvsdbOperation[]): Promise<boolean> {
     for (let attempt = 0, failovers = 0; ; attempt += 1) {
@@ -231,7 +232,7 @@ export class OvsdbReplica {
     this.options.onChange?.();
   }
 
-  /** What the other client did may be known already, so nobody waits for long. */
+  /** Waits briefly for the next change. The conflicting one may already have arrived. */
   private nextChange(): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(() => wake(), RETRY_MS);

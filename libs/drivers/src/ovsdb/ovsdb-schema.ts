@@ -1,6 +1,6 @@
 import type { OvsdbRow } from './ovsdb-values.js';
 
-/** As far as it matters here (RFC 7047, section 3.2). */
+/** The parts of a schema that this client uses (RFC 7047, section 3.2). */
 export interface OvsdbSchema {
   readonly version: string;
   readonly tables: Readonly<Record<string, { readonly columns: Readonly<Record<string, { readonly type: ColumnType }>> }>>;
@@ -27,8 +27,8 @@ export const manyValued = ({ tables }: OvsdbSchema): ReadonlyMap<string, Readonl
 const DEFAULTS: Readonly<Record<string, boolean | number | string>> = { boolean: false, integer: 0, real: 0, string: '' };
 
 /**
- * What a row of a table has where nobody set anything, in columns that always have one value: the server leaves it out.
- * @param followed Columns that matter.
+ * The default values of columns that always have exactly one value. The server omits them from new rows.
+ * @param followed The columns that are followed.
  */
 export const defaultsOf = ({ tables }: OvsdbSchema, table: string, followed: readonly string[]): OvsdbRow =>
   Object.fromEntries(

@@ -33,15 +33,15 @@ export function mapEntries(value: OvsdbValue | undefined): Readonly<Record<strin
   return Object.fromEntries((value[1] as readonly (readonly [OvsdbAtom, OvsdbAtom])[]).map(([key, item]) => [String(key), String(item)]));
 }
 
-/** Whatever their order and form on the wire. Undefined: nothing. */
+/** Compares two values regardless of their order and wire format. Undefined counts as empty. */
 export function isSameValue(one: OvsdbValue = ['set', []], other: OvsdbValue): boolean {
   const [first, second] = [onlyMember(one), onlyMember(other)];
-  // Most are texts or one pair, of which large networks have many thousands.
+  // A fast path: most values are a string or one pair, and large networks have many thousands.
   if (typeof first !== 'object' && typeof second !== 'object') return first === second;
   return hasSamePairs(first, second) || valueText(one) === valueText(other);
 }
 
-/** Two maps in the same order. */
+/** Whether two maps have the same pairs in the same order. */
 function hasSamePairs(one: OvsdbValue, other: OvsdbValue): boolean {
   if (!Array.isArray(one) || !Array.isArray(other) || one[0] !== 'map' || other[0] !== 'map') return false;
   const [pairs, others] = [one[1] as readonly MapPair[], other[1] as readonly MapPair[]];
@@ -66,10 +66,7 @@ export function valueText(value: OvsdbValue): string {
     .join();
 }
 
-/**
- * A set or map after a change.
- * @param change Members that only one of both has; for keys of a map that stay, their new value.
- */
+/** Applies a difference to a set or map. @param change The members that were added or removed, and the new values of changed keys. */
 export function changedValue(before: OvsdbValue = ['set', []], change: OvsdbValue): OvsdbValue {
   if (Array.isArray(change) && change[0] === 'map') return changedMap(before, change[1] as readonly MapPair[]);
   const toggled = new Map(setMembers(change).map((atom) => [atomText(atom), atom]));
@@ -90,5 +87,5 @@ function changedMap(before: OvsdbValue, change: readonly MapPair[]): OvsdbValue 
   return ['map', [...pairs.values()]];
 }
 
-/** The same for equal members of one set, which all have one type. */
+/** A key that is equal for equal members of a set, which all have the same type. */
 const atomText = (atom: OvsdbAtom): OvsdbAtom => (Array.isArray(atom) ? (atom[1] as string) : atom);

@@ -10,7 +10,7 @@ import { OvsdbConnection, remoteError, withOvsdb } from './ovsdb-connection.js';
 import { OvsdbReplica } from './ovsdb-replica.js';
 import { changedValue, type OvsdbRow, valueText } from './ovsdb-values.js';
 
-test('a stream of objects is cut into messages wherever it is torn', () => {
+test('a stream of objects is split into messages wherever its chunks end', () => {
   const messages = [{ a: '}{"' }, { b: { c: '\\' } }, { d: ['é', '\\"{'] }];
   const text = messages.map((message) => JSON.stringify(message)).join(' \n');
   for (const size of [1, 2, 7, text.length]) {
@@ -20,7 +20,7 @@ test('a stream of objects is cut into messages wherever it is torn', () => {
   }
 });
 
-test('equal values have one text, whatever their form', () => {
+test('equal values have the same text, whatever their wire format', () => {
   expect(valueText(['set', ['b', 'a']])).toBe(valueText(['set', ['a', 'b']]));
   expect(valueText(['map', []])).toBe(valueText(['set', []]));
   expect(valueText(['set', ['a']])).toBe(valueText('a'));
@@ -52,7 +52,7 @@ test.each(['', 'unix:', '/run/db.sock', 'tcp:1.2.3.4', 'tcp:1.2.3.4:1,'])('"%s" 
   expect(remoteError(text)).toContain('Invalid OVSDB address');
 });
 
-/** Answers as a database server with one table, and keeps what it was asked. */
+/** A database server with one table that records its requests. */
 class FakeOvsdb {
   readonly asked: { readonly method: string; readonly params: readonly unknown[] }[] = [];
   readonly sockets = new Set<Socket>();
@@ -120,7 +120,7 @@ afterEach(async () => {
   await Promise.all([server, ...others.splice(0)].map((one) => one.stop()));
 });
 
-test('a refused operation is told with the table and the reason', async () => {
+test('the error of a refused operation names the table and the reason', async () => {
   server.answer = () => [{}, { error: 'constraint violation', details: 'twice' }];
   const connection = await OvsdbConnection.connect({ addresses: `unix:/nowhere/at/all,${server.address}` });
   await expect(connection.transact('db', [{ op: 'comment' }, { op: 'insert', table: 'Bridge' }])).rejects.toThrow(
@@ -150,7 +150,7 @@ const SCHEMA = {
   tables: { Bridge: { columns: { name: { type: 'string' }, ports: { type: { key: 'uuid', min: 0, max: 'unlimited' } } } } },
 };
 
-test('a copy follows its database, and plans again when somebody else was faster', async () => {
+test('a replica follows its database, and plans again after a concurrent change', async () => {
   const known = { Bridge: { u1: { initial: { name: 'br0' } }, u3: { initial: { name: 'br2', ports: ['set', []] } } } };
   server.answer = (method) => (method === 'get_schema' ? SCHEMA : known);
   const changed: string[] = [];
@@ -182,7 +182,7 @@ test('a copy follows its database, and plans again when somebody else was faster
   replica.close();
 });
 
-test('what the server leaves out of new rows is known all the same', async () => {
+test('columns that the server omits from new rows get their defaults', async () => {
   const columns = {
     log: { type: 'boolean' },
     priority: { type: { key: { type: 'integer' } } },

@@ -10,7 +10,7 @@ import { isPeerSubject, unknownPeer } from '../rules/peer-subjects.js';
 const ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;
 const STATES = ['enabled', 'disabled', 'logged'];
 const PROTOCOLS = ['icmp4', 'icmp6', 'tcp', 'udp'];
-/** Words for whole sets of addresses, with their former spelling. */
+/** The subjects `@internal` and `@external`, with their older spellings. */
 const SETS = ['@internal', '#internal', '@external', '#external'];
 
 type Direction = 'ingress' | 'egress';
@@ -29,7 +29,7 @@ const FIELDS = [
 ] as const;
 const LISTS: ReadonlySet<string> = new Set(['source', 'destination', 'source_port', 'destination_port']);
 
-/** The rule as it is kept: without blanks around words, and without fields that say nothing. */
+/** Normalizes a rule for storage: trims blanks and drops empty fields. */
 function normalRule(rule: NetworkAclRule): NetworkAclRule {
   const entries = FIELDS.map((field): [string, string] => {
     const value = rule[field] ?? '';
@@ -43,7 +43,7 @@ type Rules = Readonly<Record<Direction, readonly NetworkAclRule[]>>;
 
 const rulesOf = ({ ingress, egress }: Rules): NetworkAclRule[] => [...ingress, ...egress];
 
-/** Subjects and ports as the firewall gets them: it needs a copy of a rule for each pair of source and destination address sets. */
+/** Counts subjects and ports as the firewall gets them: it needs a copy of a rule for each pair of source and destination address sets. */
 const sizeOf = (acl: Rules): number =>
   rulesOf(acl).reduce((sum, rule) => {
     const [sources, destinations] = [variantsOf(rule.source), variantsOf(rule.destination)];
@@ -51,7 +51,7 @@ const sizeOf = (acl: Rules): number =>
     return sum + entryCount(rule.source) * destinations + entryCount(rule.destination) * sources + ports * sources * destinations;
   }, 0);
 
-/** One for each address set of a list, and one for all its other subjects. */
+/** Counts one for each address set in a list, and one for all its other subjects together. */
 function variantsOf(list = ''): number {
   if (!list.includes('$')) return 1;
   const sets = entryCount(list, '$') - 1;
@@ -59,11 +59,10 @@ function variantsOf(list = ''): number {
 }
 
 /**
- * Checks what an access list is to hold.
- *
- * @param isKnown Whether its project has an ACL, with `$` an address set, or with `@` a network peer, which rules may name.
+ * Checks the content of an ACL.
+ * @param isKnown Whether the project has an ACL, an address set (`$`) or a network peer (`@`) with this name.
  * @param stored The ACL before the change.
- * @returns The content with its rules as they are kept.
+ * @returns The content with normalized rules.
  * @throws Fault `invalid`
  */
 export function checkedAcl(
@@ -111,7 +110,7 @@ function ruleError(direction: Direction, rule: NetworkAclRule, isKnown: (name: s
 
 type Subject = 4 | 6 | 'name';
 
-/** @returns Kinds of subjects in the list, or what is wrong with one. */
+/** @returns The kinds of subjects in the list, or an error message. */
 function subjectsOf(
   field: 'Source' | 'Destination',
   list: string | undefined,

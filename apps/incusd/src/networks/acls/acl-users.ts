@@ -6,10 +6,10 @@ import type { View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT, link } from '../../access/caller.js';
 
-/** Who uses which access list, read once for any number of them. */
+/** An index of the users of all ACLs. Build it once for any number of lookups. */
 export class AclUsers {
   private readonly networks: readonly NetworkRecord[];
-  /** Read when it is asked for: changes need to know only whether a list is enforced. */
+  /** Loaded on first use: updates only need to know whether an ACL is enforced. */
   private mentions: ReadonlyMap<string, readonly string[]> | undefined;
   /** By project and name of an ACL. NICs use the ACLs of the project whose networks they use. */
   private readonly nics: ReadonlyMap<string, readonly NicUser[]>;
@@ -25,7 +25,7 @@ export class AclUsers {
     this.networksByAcl = byAcl(this.networks, ({ project, config }) => [project, config['security.acls']]);
   }
 
-  /** URLs of networks, profiles, access lists and instances, in this order; an NIC counts each. */
+  /** The URLs of the networks, profiles, ACLs and instances that use an ACL, in this order. An instance is listed once per NIC. */
   of({ project, name }: Pick<NetworkAclRecord, 'project' | 'name'>): string[] {
     const nics = this.nicsWith({ project, name });
     const nicUrls = (kind: NicUser['kind'], path: string): string[] =>
@@ -40,7 +40,7 @@ export class AclUsers {
     ];
   }
 
-  /** Whether what it says is in effect anywhere. */
+  /** Whether any network or NIC has the ACL. */
   isEnforced(acl: Pick<NetworkAclRecord, 'project' | 'name'>): boolean {
     return this.networksWith(acl.project, acl.name).length > 0 || this.nicsWith(acl).length > 0;
   }
@@ -74,11 +74,11 @@ function byAcl<T>(users: readonly T[], aclsOf: (user: T) => readonly [project: s
   return index;
 }
 
-/** The subjects at the other end of its rules, which is where a rule can name an ACL. */
+/** The sources of its ingress rules and the destinations of its egress rules. Only these can name an ACL. */
 export const aclsNamedBy = ({ ingress, egress }: Pick<NetworkAclRecord, 'ingress' | 'egress'>): ReadonlySet<string> =>
   new Set([...ingress.flatMap((rule) => listItems(rule.source)), ...egress.flatMap((rule) => listItems(rule.destination))]);
 
-/** By project and name of a list, the lists whose rules name it: where they tell who is at the other end. */
+/** Maps the project and name of an ACL to the ACLs whose rules name it. */
 function mentionsIn(view: View): ReadonlyMap<string, readonly string[]> {
   const mentions = new Map<string, string[]>();
   for (const { project, name, ingress, egress } of listNetworkAcls(view, undefined)) {

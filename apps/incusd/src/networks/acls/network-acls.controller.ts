@@ -12,7 +12,7 @@ import { networkAclEtag, NetworkAclsService } from './network-acls.service.js';
 export class NetworkAclsController {
   constructor(@Inject(NetworkAclsService) private readonly acls: NetworkAclsService) {}
 
-  /** The contract leaves the project out of the links in lists. */
+  /** Incus leaves the project out of the links in lists. */
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery): Promise<Reply> {
     return listReply(await this.acls.list(caller), query, (acl) => link(DEFAULT_PROJECT, 'network-acls', acl.name));
@@ -44,7 +44,7 @@ export class NetworkAclsController {
     return sync();
   }
 
-  /** Only configuration is merged: the contract replaces rules and description, also where they are left out. */
+  /** As in Incus, only the configuration is merged. Rules and description are replaced, even if the request omits them. */
   @Patch(':name')
   async patch(
     @CallerOf caller: Caller,

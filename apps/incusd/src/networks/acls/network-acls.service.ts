@@ -38,10 +38,10 @@ import { isPeerSubject, peerSubjects } from '../rules/peer-subjects.js';
 /** Other members have this long to read their logs. */
 const ASK_MS = 20_000;
 
-/** What the ETag of an access list covers, in the contract's order. */
+/** The fields in the ETag of an ACL, in Incus' order. */
 export const networkAclEtag = (acl: NetworkAcl): unknown => [acl.name, acl.description, acl.ingress, acl.egress, sorted(acl.config)];
 
-/** Access lists. Networks and interfaces that use one follow its changes on every member before the change is answered. */
+/** Manages ACLs. A change is applied to its networks and NICs on every online member before the request returns. */
 @Injectable()
 export class NetworkAclsService {
   constructor(
@@ -80,7 +80,7 @@ export class NetworkAclsService {
     });
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, change: (current: NetworkAcl) => NetworkAclPut): Promise<void> {
     const baseRevision = this.store.revision;
     const isEnforced = await this.store.transaction(async (tx) => {
@@ -95,7 +95,7 @@ export class NetworkAclsService {
     if (isEnforced) await this.peers.confirm(caller, { kind: 'network-acl', baseRevision, here: this.reconcile() });
   }
 
-  /** Resolves when this member's firewall says what the database does, to the objects for which it does not. */
+  /** Makes this member's firewall match the database. @returns The objects that could not be applied. */
   async reconcile(): Promise<ApplyFailure[]> {
     return (await Promise.all([this.networks.reconcile(), this.instanceAcls.reconcile()])).flat();
   }
@@ -123,8 +123,8 @@ export class NetworkAclsService {
   }
 
   /**
-   * Packets that its rules logged, on all members that answer. Only OVN keeps them; bridges log to the kernel.
-   * @throws Fault, as the contract has it without OVN
+   * Collects the packets that an ACL's rules logged on all members that answer. Only OVN keeps them; bridges log to the kernel.
+   * @throws Fault without OVN, as in Incus
    */
   async log(caller: Caller, name: string): Promise<string[]> {
     const { id, project } = await this.store.read((view) => this.acl(view, caller, name));
@@ -132,7 +132,7 @@ export class NetworkAclsService {
       if (error.code !== 'ENOENT') throw error;
       throw new Fault('internal', 'Only OVN log entries may be retrieved at this time');
     });
-    // Another member gathers what each has.
+    // A member that asks collects the answers of all members itself.
     if (caller.identity.kind === 'member') return here;
     const path = `/1.0/network-acls/${pathEscape(name)}/log?project=${encodeURIComponent(project)}`;
     const others = await this.members.askAll<string[]>({ method: 'GET', path, timeoutMs: ASK_MS });
@@ -149,7 +149,7 @@ export class NetworkAclsService {
   }
 }
 
-/** Asked for the names in rules only: lists are many, and their rules long. */
+/** Looks up only the names that rules use: loading all ACLs with their rules would be slow. */
 function knownIn(view: View, project: string): (name: string) => boolean {
   const sets = new Set(listAddressSetNames(view).flatMap((set) => (set.project === project ? [`$${set.name}`] : [])));
   const peersOf = memoized((name: string) => peerSubjects(view, name));

@@ -26,8 +26,8 @@ const refusal = async (...request: Parameters<DaemonSlice['ask']>): Promise<[num
   return [status, error];
 };
 
-describe('an access list', () => {
-  test('is made, shown with its rules as they are kept, renamed and deleted', async () => {
+describe('an ACL', () => {
+  test('is created, shown with normalized rules, renamed and deleted', async () => {
     const rule = { ...ALLOW, protocol: ' tcp', destination_port: '22, 80-81', description: '' };
     await create('plain', { ingress: [rule], description: 'd' });
     expect(await get('plain')).toEqual({
@@ -48,7 +48,7 @@ describe('an access list', () => {
     ]);
   });
 
-  test('other lists are looked for only where a rule names them', () => {
+  test('other ACLs are looked up only when a rule names them', () => {
     const asked: string[] = [];
     const isKnown = (name: string): boolean => asked.push(name) > 0;
     const rule = { ...ALLOW, source: '10.0.0.1,friends' } as NetworkAclPut['ingress'][number];
@@ -83,7 +83,7 @@ describe('an access list', () => {
   });
 });
 
-describe('what uses an access list', () => {
+describe('the users of an ACL', () => {
   const networks = (): FakeNetworkDriver =>
     slice.get<NetworkDrivers>(NetworkDriversOf.token as never).get('bridge') as unknown as FakeNetworkDriver;
   const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
@@ -96,13 +96,13 @@ describe('what uses an access list', () => {
     await done(slice.ask('PUT', '/1.0/instances/c1/state', { action: 'start' }));
   });
 
-  test('is told, and keeps it from going', async () => {
+  test('are listed, and prevent its deletion', async () => {
     expect((await get('web')).used_by).toEqual(['/1.0/networks/br0', '/1.0/instances/c1']);
     expect(await refusal('DELETE', '/1.0/network-acls/web')).toEqual([400, 'Cannot delete an ACL that is in use']);
     expect(await refusal('POST', '/1.0/network-acls/web', { name: 'x' })).toEqual([400, 'Cannot rename an ACL that is in use']);
   });
 
-  test('follows its changes: networks and running instances', async () => {
+  test('get its changes, both networks and running instances', async () => {
     await slice.ok('PUT', '/1.0/network-acls/web', { ingress: [{ ...ALLOW, source: '10.0.0.1' }] });
     const up = networks()
       .running()
@@ -114,7 +114,7 @@ describe('what uses an access list', () => {
     expect(nic?.rules?.acl?.rules.map(({ rule }) => rule.source)).toEqual(['10.0.0.1']);
   });
 
-  test('concerns the firewall of this host where interfaces are on bridges, also by a profile', async () => {
+  test('need rules in the host firewall if their NIC is on a bridge, also through a profile', async () => {
     const eth1 = { type: 'nic', network: 'br0', 'security.mac_filtering': 'true' };
     await slice.ok('POST', '/1.0/profiles', { name: 'filtered', devices: { eth1 } });
     await done(slice.ask('POST', '/1.0/instances', { name: 'c2', source: { type: 'none' }, profiles: ['default', 'filtered'] }));
@@ -129,12 +129,12 @@ describe('what uses an access list', () => {
     await setType(BRIDGE);
   });
 
-  test('does not get what a bridge cannot do', async () => {
+  test('cannot get rules that a bridge does not support', async () => {
     const [status, error] = await refusal('PUT', '/1.0/network-acls/web', { ingress: [{ ...ALLOW, source: '@external' }] });
     expect([status, error]).toEqual([400, 'Unsupported nftables subject "@external"']);
   });
 
-  test('names what exists', async () => {
+  test('can name only existing ACLs', async () => {
     const missing = await refusal('PATCH', '/1.0/networks/br0', { config: { 'security.acls': 'web,none' } });
     expect(missing).toEqual([400, 'Network ACL "none" does not exist']);
     const devices = { eth0: { type: 'nic', network: 'br0', 'security.acls': 'none' } };

@@ -16,7 +16,7 @@ interface Entry {
 /** Two IPv6 addresses at their longest, with room for blanks. */
 const ENTRY_LENGTH_MAX = 128;
 
-/** An address, a network or a range, in its canonical form. */
+/** Parses an address, a subnet or a range into its canonical form. */
 function entryOf(text: string, index: number): Entry | undefined {
   if (text.length > ENTRY_LENGTH_MAX) return undefined;
   if (text.includes('/')) {
@@ -34,7 +34,7 @@ function entryOf(text: string, index: number): Entry | undefined {
     : { text: `${formatIp(first)}-${formatIp(last)}`, index, first: position, last: positionOf(last) };
 }
 
-/** @param offset Index of the first one in its set. @throws Fault `invalid` */
+/** @param offset The index of the first address in its set. @throws Fault `invalid` */
 const entriesOf = (addresses: readonly string[], offset = 0): Entry[] =>
   addresses.map((text, at) => {
     const entry = entryOf(text.trim(), offset + at);
@@ -43,7 +43,7 @@ const entriesOf = (addresses: readonly string[], offset = 0): Entry[] =>
     throw invalid(`Invalid addresses: Unsupported address format ${quote(text.slice(0, ENTRY_LENGTH_MAX))} at index ${offset + at}`);
   });
 
-/** The firewall takes no address twice. @throws Fault `invalid` */
+/** The firewall refuses sets with overlapping entries. @throws Fault `invalid` */
 function refuseOverlap(addresses: readonly string[], overlap: Overlap<Entry> | undefined): void {
   if (overlap === undefined) return;
   const { earlier, later } = overlap;
@@ -59,7 +59,7 @@ function withoutOverlap(addresses: readonly string[]): string[] {
   return entries.map(({ text }) => text);
 }
 
-/** Addresses that are parsed before other requests get their turn. */
+/** How many addresses are parsed before yielding to other requests. */
 const SLICE = 4_096;
 
 export interface CheckedAddresses {
@@ -88,8 +88,9 @@ export async function checkAddresses(given: readonly string[], stored: readonly 
 }
 
 /**
- * @param checked Used unless the addresses differ, which a concurrent change can cause.
- * @returns The content as it is kept. @throws Fault `invalid`
+ * @param checked The result of {@link checkAddresses}. It is ignored if a concurrent change has altered the addresses.
+ * @returns The content to store.
+ * @throws Fault `invalid`
  */
 export function checkedAddressSet({ description, addresses, config }: AddressSetContent, checked?: CheckedAddresses): AddressSetContent {
   const unknown = Object.keys(config).find((key) => !key.startsWith('user.'));

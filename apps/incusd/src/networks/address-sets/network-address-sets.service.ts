@@ -27,7 +27,7 @@ import { networkEvent } from '../core/network-events.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { checkAddresses, checkedAddressSet } from './address-set-checks.js';
 
-/** What the ETag of a set covers. */
+/** The fields in the ETag of a set. */
 export const addressSetEtag = ({ name, description, addresses, config = {} }: NetworkAddressSet): unknown => [
   name,
   description,
@@ -35,7 +35,7 @@ export const addressSetEtag = ({ name, description, addresses, config = {} }: Ne
   sorted(config),
 ];
 
-/** Sets of addresses that access lists name. Every member's firewall has a change before it is answered. */
+/** Manages the address sets that ACLs name. A change reaches the firewall of every online member before the request returns. */
 @Injectable()
 export class NetworkAddressSetsService {
   constructor(
@@ -73,7 +73,7 @@ export class NetworkAddressSetsService {
     });
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, change: (current: NetworkAddressSet) => NetworkAddressSetPut): Promise<void> {
     // Other requests run between the steps: decoding, reading and writing a large set each take tens of milliseconds.
     await setImmediate();
@@ -121,7 +121,7 @@ export class NetworkAddressSetsService {
   }
 }
 
-/** Access lists whose rules name a set, disabled ones included. */
+/** ACLs whose rules name a set, disabled ones included. */
 function usersIn(view: View): (set: AddressSetRecord) => string[] {
   const users = new Map<string, string[]>();
   for (const acl of listNetworkAcls(view, undefined)) {

@@ -3,7 +3,7 @@ import { checkedAddressSet } from './address-set-checks.js';
 
 const kept = (...addresses: string[]): readonly string[] => checkedAddressSet({ description: '', config: {}, addresses }).addresses;
 
-test('addresses, networks and ranges are kept in their one form', () => {
+test('addresses, subnets and ranges are stored in canonical form', () => {
   expect(kept('10.1.1.7/24', '10.2.0.1', '2001:DB8:0::1', '10.3.0.1-10.3.0.9')).toEqual([
     '10.1.1.0/24',
     '10.2.0.1',

@@ -14,12 +14,12 @@ import {
   KEEPALIVE,
 } from './bgp-message.js';
 
-/** As one text, to be compared quickly. */
+/** Serializes a message, which makes comparisons fast. */
 const textOf = (message: unknown): string => JSON.stringify(message, Object.keys((message ?? {}) as object).sort());
 const decoded = (bytes: Buffer, hasLongNumbers = true): BgpMessage | undefined => decodeMessage(bytes, hasLongNumbers)?.message;
 
 const octets = (random: Seeded, count: number): string => Array.from({ length: count }, () => random.below(256)).join('.');
-/** A network of either family, with nothing in its host part. */
+/** A random IPv4 or IPv6 prefix without host bits. */
 function prefixOf(random: Seeded): string {
   if (random.chance(0.5)) return `${octets(random, 3)}.0/${random.between(24, 32)}`;
   const groups = Array.from({ length: 4 }, () => random.between(1, 0xffff).toString(16));
@@ -36,7 +36,7 @@ const anyMessage = (random: Seeded): Buffer =>
 
 const OPEN = { families: [4, 6], hasLongNumbers: true, restartTime: 120, isRestarting: true } as const;
 
-describe('messages of BGP', () => {
+describe('BGP messages', () => {
   holds('an introduction arrives as it was sent', (random) => {
     const open = { asn: random.between(1, 2 ** 32 - 2), holdTime: random.between(3, 65_535), routerId: `10.${octets(random, 3)}` };
     same(textOf(decoded(encodeOpen({ ...open, ...OPEN }))), textOf({ type: 'open', ...open, ...OPEN }), 'the introduction');
@@ -72,7 +72,7 @@ describe('messages of BGP', () => {
     same(decoded(bytes.subarray(0, random.below(bytes.length))) === undefined, true, 'the part');
   });
 
-  test('a number of four bytes is told to old neighbours besides', () => {
+  test('a four-byte AS number is also sent in the form for neighbours that support only two bytes', () => {
     const path = { asn: 4_200_000_000, hasLongNumbers: false };
     expect(decoded(encodeAnnouncement({ prefix: '10.0.0.0/8', nextHop: '192.0.2.1' }, path), false)).toMatchObject({ path: [23_456] });
     expect(decoded(encodeEnd(4))).toMatchObject({ announced: [], withdrawn: [] });

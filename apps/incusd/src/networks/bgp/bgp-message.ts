@@ -1,10 +1,13 @@
 import { networkOf, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 
-/** Messages of BGP (RFC 4271), with addresses of both families (RFC 4760), numbers of four bytes (RFC 6793) and graceful restart (RFC 4724). Pure. */
+/**
+ * Encodes and decodes BGP messages (RFC 4271), with IPv6 (RFC 4760), four-byte AS numbers (RFC 6793) and graceful restart (RFC 4724). No
+ * I/O.
+ */
 
 export type Family = 4 | 6;
 
-/** Why a message is refused, in the numbers that the neighbour is told. */
+/** A refused message, with the error code and subcode that are sent to the neighbour. */
 export class BgpError extends Error {
   constructor(
     readonly code: number,
@@ -37,16 +40,16 @@ export const refuse = ([code, subcode]: readonly [number, number], message: stri
 export interface OpenMessage {
   readonly type: 'open';
   readonly asn: number;
-  /** In seconds; 0: none. */
+  /** In seconds. 0 disables the hold timer. */
   readonly holdTime: number;
   /** As an IPv4 address. */
   readonly routerId: string;
   readonly families: readonly Family[];
-  /** Whether numbers of systems have four bytes. */
+  /** Whether the speaker supports four-byte AS numbers. */
   readonly hasLongNumbers: boolean;
-  /** Seconds that routes may be kept while the speaker restarts; undefined: it cannot say. */
+  /** How many seconds routes may be kept while the speaker restarts. Undefined without graceful restart. */
   readonly restartTime: number | undefined;
-  /** It has just restarted, and its host forwarded packets all the time. */
+  /** The speaker has just restarted, and its host kept forwarding packets. */
   readonly isRestarting: boolean;
 }
 
@@ -55,7 +58,7 @@ export interface UpdateMessage {
   readonly withdrawn: readonly string[];
   readonly announced: readonly string[];
   readonly nextHop: string | undefined;
-  /** Systems on the way. */
+  /** The AS path. */
   readonly path: readonly number[];
 }
 
@@ -75,7 +78,7 @@ export type BgpMessage =
 const HEADER_BYTES = 19;
 const MESSAGE_BYTES_MAX = 4096;
 const TYPES = ['open', 'update', 'notification', 'keepalive', 'refresh'] as const;
-/** Stands for a number of four bytes where there is room for two. */
+/** The placeholder for a four-byte AS number in a two-byte field. */
 const AS_TRANS = 23_456;
 const UNICAST = 1;
 const CAPABILITY = { families: 1, refresh: 2, restart: 64, longNumbers: 65 } as const;
@@ -96,7 +99,7 @@ function message(type: (typeof TYPES)[number], body: Buffer): Buffer {
   return Buffer.concat([Buffer.alloc(16, 0xff), u16(HEADER_BYTES + body.length), Buffer.from([TYPES.indexOf(type) + 1]), body]);
 }
 
-/** Bytes of an address, in the order of the network. */
+/** The bytes of an address in network byte order. */
 export function addressBytes(address: string): Buffer {
   const ip = parseIp(address);
   if (ip === undefined) throw new Error(`Not an address: ${address}`);
@@ -109,7 +112,7 @@ const addressText = (bytes: Buffer): string =>
     ? [...bytes].join('.')
     : (bytes.toString('hex').match(/.{4}/g) ?? []).map((group) => Number.parseInt(group, 16).toString(16)).join(':');
 
-/** `network/length`, as few bytes as that takes. */
+/** Encodes `network/length` in as few bytes as possible. */
 function prefixBytes(prefix: string): Buffer {
   const cidr = parseCidr(prefix);
   if (cidr === undefined) throw new Error(`Not a network: ${prefix}`);
@@ -121,7 +124,7 @@ function prefixBytes(prefix: string): Buffer {
 export function encodeOpen(open: Omit<OpenMessage, 'type'>): Buffer {
   const capability = (code: number, value: Buffer): Buffer => Buffer.concat([Buffer.from([code, value.length]), value]);
   const families = open.families.map((family) => Buffer.concat([u16(familyNumber(family)), Buffer.from([0, UNICAST])]));
-  // The host went on forwarding while the daemon was away.
+  // The host kept forwarding while the daemon was down.
   const kept = open.families.map((family) =>
     Buffer.concat([u16(familyNumber(family)), Buffer.from([UNICAST, open.isRestarting ? 0x80 : 0])]),
   );
@@ -152,7 +155,7 @@ export interface Route {
 }
 
 export interface PathOptions {
-  /** Own number, that other systems see; undefined: the neighbour is in the same system. */
+  /** The local AS number for the path. Undefined if the neighbour is in the same AS (iBGP). */
   readonly asn: number | undefined;
   readonly hasLongNumbers: boolean;
 }
@@ -185,7 +188,7 @@ export function encodeWithdrawal(prefix: string): Buffer {
   return withoutRoutes(Buffer.concat([u16(2), Buffer.from([UNICAST]), bytes]));
 }
 
-/** Everything has been announced: what the neighbour has kept of before, and did not hear again, is gone. */
+/** The End-of-RIB marker: the neighbour drops the stale routes that were not announced again. */
 export const encodeEnd = (family: Family): Buffer =>
   family === 4 ? message('update', Buffer.alloc(4)) : withoutRoutes(Buffer.concat([u16(2), Buffer.from([UNICAST])]));
 
@@ -195,8 +198,10 @@ function withoutRoutes(value: Buffer): Buffer {
 }
 
 /**
- * Takes the first whole message off received bytes.
- * @param hasLongNumbers Whether numbers in paths have four bytes. @returns Undefined while it is not complete. @throws BgpError
+ * Decodes the first message in the received bytes.
+ * @param hasLongNumbers Whether AS numbers in paths have four bytes.
+ * @returns Undefined while the message is incomplete.
+ * @throws BgpError
  */
 export function decodeMessage(
   bytes: Buffer,
@@ -233,7 +238,7 @@ function decodeBody(type: (typeof TYPES)[number], body: Reader, hasLongNumbers: 
 
 type ErrorNumbers = readonly [number, number];
 
-/** Reads on from where it stopped, and never beyond the end. */
+/** Reads a buffer sequentially, with bounds checks. */
 class Reader {
   private at = 0;
 
@@ -286,7 +291,7 @@ function decodeOpen(body: Reader): OpenMessage {
       if (family !== undefined) families.add(family);
     }
   }
-  // Who does not say it speaks of IPv4.
+  // A speaker that names no address family supports IPv4.
   if (!saysFamilies) families.add(4);
   return { type: 'open', asn, holdTime, routerId, families: [...families], hasLongNumbers, restartTime, isRestarting };
 }

@@ -3,7 +3,7 @@ import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 
-/** A neighbour that is told which addresses are reached through this member. */
+/** A BGP neighbour that this member announces its routes to. */
 export interface BgpPeer {
   readonly address: string;
   readonly asn: number;
@@ -15,8 +15,8 @@ export interface BgpPeer {
 const HOLD_TIME = 180;
 
 /**
- * Neighbours of all networks. A neighbour that several networks name has one session, which is signed if any of them has a password.
- * An evacuated member has none.
+ * Lists the neighbours of all networks. A neighbour that several networks name has one session, which is signed if any of them has a
+ * password. An evacuated member has no neighbours.
  * @param onConflict Called for a neighbour that two networks describe differently.
  */
 export function bgpPeers(view: View, member: string, onConflict: (address: string) => void): BgpPeer[] {
@@ -30,7 +30,7 @@ export function bgpPeers(view: View, member: string, onConflict: (address: strin
   return [...peers.values()];
 }
 
-/** Not during the evacuation: instances that still run here need their routes. */
+/** False while the evacuation runs: instances that are still here need their routes. */
 export const isEvacuated = (view: View, member: string): boolean =>
   listNodes(view).some(({ name, state }) => name === member && state === 'evacuated');
 
@@ -39,7 +39,7 @@ export function peersOf({ state, config }: NetworkRecord): BgpPeer[] {
   const names = new Set(Object.keys(config).flatMap((key) => /^bgp\.peers\.([^.]+)\.address$/.exec(key)?.[1] ?? []));
   return [...names].flatMap((name): BgpPeer[] => {
     const get = (key: string): string => config[`bgp.peers.${name}.${key}`] ?? '';
-    // Keys are set one by one: a neighbour counts when it is complete.
+    // Users set keys one by one, so an incomplete neighbour is ignored.
     if (get('address') === '' || get('asn') === '') return [];
     return [
       {

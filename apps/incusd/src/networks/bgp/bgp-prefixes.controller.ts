@@ -2,7 +2,7 @@ import { Controller, Get, Inject } from '@nestjs/common';
 import { type Reply, sync } from '../../http/reply.js';
 import { BgpSpeaker } from './bgp-speaker.js';
 
-/** What this member tells its neighbours, or would tell them. */
+/** Shows the prefixes that this member announces, or would announce if BGP were configured. */
 @Controller('internal/debug/bgp')
 export class BgpPrefixesController {
   constructor(@Inject(BgpSpeaker) private readonly speaker: BgpSpeaker) {}

@@ -16,11 +16,11 @@ import { isEvacuated, peersOf } from './bgp-peers.js';
 export interface BgpPrefix {
   readonly owner: string;
   readonly prefix: string;
-  /** `0.0.0.0` or `::`: this member, as the neighbour sees it. */
+  /** `0.0.0.0` or `::` stands for this member's address on the session. */
   readonly nexthop: string;
 }
 
-/** Everything that is known outside of its network: subnets without NAT, forwards and external routes of running instances. */
+/** Lists the prefixes to announce: subnets without NAT, forwards, load balancers, and external routes of running instances. */
 @Injectable()
 export class BgpPrefixes {
   constructor(
@@ -38,7 +38,7 @@ export class BgpPrefixes {
     return this.store.readNow((view) => {
       if (isEvacuated(view, this.member())) return [];
       const networks = listNetworks(view, this.member(), undefined).filter((network) => this.isReachable(network));
-      // As in Incus, the subnets of a bridge without peers are private. Forwards and external routes are public by their nature.
+      // As in Incus, the subnets of a bridge without peers are private. Forwards and external routes are always announced.
       const isPublic = (network: NetworkRecord): boolean => capabilitiesOf(network).routedBy === 'uplink' || peersOf(network).length > 0;
       return [
         ...networks.flatMap((network) => [...(isPublic(network) ? subnets(network) : []), ...this.forwards(view, network)]),
@@ -84,11 +84,11 @@ export class BgpPrefixes {
   }
 }
 
-/** That of an OVN network is its router, wherever that runs. */
+/** The next hop of an OVN network is its router, whichever member runs it. */
 const nextHop = (config: NetworkRecord['config'], family: 4 | 6): string =>
   config[`bgp.ipv${family}.nexthop`] || config[`volatile.network.ipv${family}.address`] || (family === 4 ? '0.0.0.0' : '::');
 
-/** With NAT, only its address is seen outside. */
+/** With NAT, only the NAT address is announced. */
 const subnets = ({ id, config }: NetworkRecord): BgpPrefix[] =>
   ([4, 6] as const).flatMap((family) => {
     const subnet = parseSubnet(config[`ipv${family}.${isTrue(config[`ipv${family}.nat`]) ? 'nat.address' : 'address'}`] ?? '');

@@ -20,14 +20,14 @@ export interface SessionOptions {
   readonly asn: number;
   readonly routerId: string;
   readonly peerAsn: number;
-  /** Seconds of silence after which the neighbour is gone. */
+  /** After this many seconds of silence, the neighbour counts as lost. */
   readonly holdTime: number;
-  /** The daemon has just started, and the host forwarded packets before. */
+  /** The daemon has just started, and the host kept forwarding packets while it was down. */
   readonly isRestarting: boolean;
 }
 
 export interface SessionEvents {
-  /** The neighbour said who it is. @returns False where another connection with it is used instead. */
+  /** Called when the neighbour's OPEN message arrives. @returns False if a different connection to that neighbour is used instead. */
   opened(session: BgpSession): boolean;
   established(session: BgpSession): void;
   ended(session: BgpSession, reason: string): void;
@@ -35,12 +35,12 @@ export interface SessionEvents {
 
 type State = 'open-sent' | 'open-confirm' | 'established' | 'ended';
 
-/** Until the neighbour has said who it is. */
+/** How long to wait for the neighbour's OPEN message. */
 const OPEN_WAIT_MS = 60_000;
-/** That routes may be kept by neighbours while the daemon restarts. */
+/** How long neighbours may keep the routes while the daemon restarts. */
 const RESTART_SECONDS = 120;
 
-/** One connection with a neighbour, from the first message to the last. What the neighbour announces is read, and not used. */
+/** One connection to a neighbour. Routes that the neighbour announces are read and ignored. */
 export class BgpSession {
   state: State = 'open-sent';
   peer: OpenMessage | undefined;
@@ -68,7 +68,7 @@ export class BgpSession {
     return (this.socket.localAddress ?? '').replace(/^::ffff:/, '');
   }
 
-  /** Tells the neighbour what has changed since the last time. */
+  /** Sends the changes since the last announcement. */
   announce(routes: readonly Route[]): void {
     if (this.state !== 'established') return;
     const families = new Set(this.peer?.families ?? []);
@@ -83,12 +83,15 @@ export class BgpSession {
     this.announced = wanted;
   }
 
-  /** After the first announcement. */
+  /** Sends the End-of-RIB marker. Call it after the first announcement. */
   announceEnd(): void {
     for (const family of this.peer?.families ?? []) this.send(encodeEnd(family));
   }
 
-  /** @param why The neighbour forgets the routes; without it, it keeps them for a while, as it is told at the start. */
+  /**
+   * @param why The error code and subcode to send, which make the neighbour drop the routes. Without them it keeps the routes for the
+   * restart time.
+   */
   close(why?: readonly [number, number]): void {
     if (why !== undefined && this.state !== 'ended') this.send(encodeNotification(why));
     this.end('closed by this server');
@@ -141,7 +144,7 @@ export class BgpSession {
     if (seconds > 0) this.keepaliveTimer = setInterval(() => this.send(KEEPALIVE), (seconds * 1000) / 3);
   }
 
-  /** The shorter of both. */
+  /** The negotiated hold time: the shorter of the two offers. */
   private get holdTime(): number {
     return Math.min(this.options.holdTime, this.peer?.holdTime ?? this.options.holdTime);
   }

@@ -14,7 +14,7 @@ const LONGER_THAN_A_RETRY_MS = 30_000;
 
 const PEER = 'bgp.peers.r';
 
-/** Connects to nobody: the test decides when that fails. */
+/** Makes no outgoing connections: the test decides when an attempt fails. */
 class TestSpeaker extends BgpSpeaker {
   readonly calls: ((error: Error) => void)[] = [];
 
@@ -47,7 +47,7 @@ afterEach(async () => {
 const state = (): unknown => (speaker.describe().peers[0] as { readonly state: string }).state;
 const soon = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-/** The neighbour calls, and both introduce themselves. */
+/** Connects as the neighbour and exchanges OPEN messages. */
 async function called(): Promise<Socket> {
   const socket = connect({ host: '127.0.0.1', port, localAddress: NEIGHBOUR });
   await once(socket, 'connect');

@@ -18,7 +18,7 @@ import { BgpSession, type SessionEvents } from './bgp-session.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
 
 const BGP_PORT = 179;
-/** A neighbour that is not there is tried again after so long. */
+/** An unreachable neighbour is retried after this time. */
 const RETRY_MS = 10_000;
 const CONNECT_MS = 5_000;
 
@@ -32,13 +32,13 @@ interface Neighbour {
   readonly peer: BgpPeer;
   sessions: readonly BgpSession[];
   retry: NodeJS.Timeout | undefined;
-  /** What was last said about it in the log. */
+  /** The last problem that was logged for this neighbour. */
   trouble: string;
-  /** The listener demands its password. */
+  /** The listener requires this neighbour's password. */
   isSigned: boolean;
 }
 
-/** What may change neighbours or routes. */
+/** Tables whose changes can affect neighbours or routes. */
 const TABLES: ReadonlySet<string> = new Set([
   'config',
   'nodes',
@@ -51,17 +51,17 @@ const TABLES: ReadonlySet<string> = new Set([
   ...DEVICE_TABLES,
 ]);
 
-/** Tells the neighbours of this member's networks (`bgp.peers.*`) which addresses are reached through it. It learns no routes. */
+/** Announces the prefixes that are reached through this member to the neighbours of its networks (`bgp.peers.*`). It learns no routes. */
 @Injectable()
 export class BgpSpeaker {
   private identity: Identity | undefined;
   private config: ConfigMap = {};
   private server: Server | undefined;
   private readonly neighbours = new Map<string, Neighbour>();
-  /** Problems of the configuration that are in the log already. */
+  /** Configuration problems that were already logged. */
   private readonly reported = new Set<string>();
   private unwatch: (() => void) | undefined;
-  /** Neighbours that kept the routes while the daemon was away are told that they still hold. */
+  /** Soon after the start, sessions set the restart flag, so that neighbours keep the routes from before. */
   private readonly startedAt = Date.now();
 
   constructor(
@@ -71,7 +71,7 @@ export class BgpSpeaker {
     @Log private readonly log: Log,
   ) {}
 
-  /** Follows the server's configuration: it speaks once address, number and router ID are set. @throws Fault `invalid` */
+  /** Applies the server's configuration. The speaker runs once its address, AS number and router ID are set. @throws Fault `invalid` */
   async configure(config: ConfigMap): Promise<void> {
     await this.become(config);
     this.config = config;
@@ -84,7 +84,7 @@ export class BgpSpeaker {
     });
   }
 
-  /** The number belongs to the cluster: another member may have changed it. */
+  /** The AS number is a cluster-wide key, so another member may have changed it. */
   private async followAll(): Promise<void> {
     const asn = this.store.readNow((view) => readServerConfig(view))['core.bgp_asn'] ?? '';
     if (asn !== (this.config['core.bgp_asn'] ?? '')) await this.configure({ ...this.config, 'core.bgp_asn': asn });
@@ -113,7 +113,7 @@ export class BgpSpeaker {
     this.follow();
   }
 
-  /** @param why Without it neighbours keep the routes for a while: the host goes on without the daemon. */
+  /** @param why Without it, neighbours keep the routes for the restart time, because the host forwards without the daemon. */
   close(why?: readonly [number, number]): void {
     this.unwatch?.();
     this.unwatch = undefined;
@@ -145,7 +145,7 @@ export class BgpSpeaker {
     return { server, prefixes: this.prefixes.list(), peers };
   }
 
-  /** Neighbours and routes as the database has them. */
+  /** Makes the sessions and routes match the database. */
   private follow(): void {
     const onConflict = (address: string): void =>
       this.warnOnce(address, 'networks have different settings for one BGP neighbour; make them equal');
@@ -168,7 +168,7 @@ export class BgpSpeaker {
     for (const session of sessions) session.announce(this.routes(session, prefixes));
   }
 
-  /** @returns Whether the listener took it. A failure concerns this neighbour only. */
+  /** @returns Whether the listener accepted the password. A failure affects only this neighbour. */
   private setPassword(address: string, password: string): boolean {
     if (this.server === undefined) return false;
     try {
@@ -203,7 +203,7 @@ export class BgpSpeaker {
   }
 
   private async call(neighbour: Neighbour): Promise<void> {
-    // It may have called this server in the meantime.
+    // The neighbour may have connected to this server during the attempt.
     const isWanted = (): boolean => this.neighbours.get(neighbour.peer.address) === neighbour && neighbour.sessions.length === 0;
     clearTimeout(neighbour.retry);
     try {
@@ -234,7 +234,7 @@ export class BgpSpeaker {
     const { asn, routerId } = this.identity;
     const { peer } = neighbour;
     const isRestarting = Date.now() - this.startedAt < RESTART_MS;
-    // A neighbour that calls although it has a session has restarted and lost that session (RFC 4724, 4.2).
+    // A neighbour that connects although it has a session has restarted and lost that session (RFC 4724, 4.2).
     const stale = isOutgoing ? [] : neighbour.sessions.filter(({ state }) => state === 'established');
     const events: SessionEvents = {
       opened: (session) => {
@@ -269,7 +269,7 @@ export class BgpSpeaker {
     return true;
   }
 
-  /** Next hops that nobody set are this host, as the neighbour sees it. */
+  /** A route without a configured next hop gets this host's address on the session. */
   private routes(session: BgpSession, prefixes: readonly BgpPrefix[]): Route[] {
     const local = session.localAddress;
     const own = { IPv4: besides(local, 'IPv4'), IPv6: besides(local, 'IPv6') };
@@ -286,7 +286,7 @@ export class BgpSpeaker {
   }
 }
 
-/** As long as neighbours keep routes. */
+/** The time for which neighbours keep routes during a restart. */
 const RESTART_MS = 120_000;
 
 function drop(neighbour: Neighbour, why?: readonly [number, number]): void {

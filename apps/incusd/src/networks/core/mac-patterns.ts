@@ -6,7 +6,7 @@ import { DEFAULT_PROJECT } from '../../access/caller.js';
 
 const KEY = 'network.hwaddr_pattern';
 
-/** For MAC addresses in a project: its own, else the server's. Undefined: the default. */
+/** The pattern for MAC addresses in a project: the project's own, else the server's. Undefined means the default pattern. */
 export const macPatternOf = (view: View, project: string): string | undefined =>
   getProject(view, project).config[KEY] || readServerConfig(view)[KEY] || undefined;
 

@@ -6,7 +6,7 @@ import { effectiveProjectOf, getProject, type ProjectFeature, type ProjectRecord
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 
-/** The project a request names, and the one whose objects it gets. */
+/** The project that a request names, and the project that owns its networks. */
 export interface NetworkScope {
   readonly requested: ProjectRecord;
   readonly owner: string;
@@ -22,7 +22,11 @@ export function scopeOf(view: View, project: string, feature: ProjectFeature): N
   }
 }
 
-/** A managed network as somebody asks for it. @param member Whose part of it is shown. @throws Fault `not-found` */
+/**
+ * Loads a managed network that the caller's project may use.
+ * @param member Whose member-specific keys are included.
+ * @throws Fault `not-found`
+ */
 export function loadNetwork(view: View, member: string, caller: Pick<Caller, 'project'>, name: string): NetworkRecord {
   const scope = scopeOf(view, caller.project, 'networks');
   try {

@@ -3,8 +3,8 @@ import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 
 /**
- * A lifecycle event about a network or what belongs to networks: the contract addresses it to a project, and tells what
- * it is about by its link only.
+ * Builds a lifecycle event for a network or a related object. As in Incus, the event goes to a project and names the object only by its
+ * URL.
  */
 export function networkEvent(
   caller: Caller | undefined,

@@ -24,12 +24,12 @@ test.each([
   expect(encoded && `${encoded.code} ${encoded.data.toString('hex')}`).toBe(expected);
 });
 
-test('addresses in the reverse tree', () => {
+test('addresses are converted to their reverse names', () => {
   expect(reverseName('192.0.2.7')).toBe('7.2.0.192.in-addr.arpa');
   expect(reverseName('2001:db8::7')).toBe(`7.${'0.'.repeat(23)}8.b.d.0.1.0.0.2.ip6.arpa`);
 });
 
-test('names: dots inside labels, bounds, pointers that lead astray', () => {
+test('names may have dots inside labels; overlong names and bad compression pointers are refused', () => {
   expect(nameText(labelsOf('a\\.b.example') ?? [])).toBe('a\\.b.example.');
   expect([labelsOf('a..b'), labelsOf('x'.repeat(64)), labelsOf('a.'.repeat(128))]).toEqual([undefined, undefined, undefined]);
   expect(() => readName(Buffer.from([0xc0, 0x00]), 0)).toThrow(RangeError);
@@ -42,13 +42,13 @@ const SIGNED =
   '00000000003d0b686d61632d7368613235360000006b25521a012c0020c7be047ea663f02900e0f10f47f396a357c210b3317e3f0e74a77c262d1ef1098e0200000000';
 const SECRET = 'c2VjcmV0LXNlY3JldC1zZWNyZXQ=';
 
-describe('signatures', () => {
+describe('TSIG signatures', () => {
   const query = readQuery(Buffer.from(SIGNED, 'hex'));
   const signature = query?.signature;
   if (query === undefined || signature === undefined) throw new Error('the question has no signature');
   const sentMs = signature.timeS * 1000;
 
-  test('count with the right secret, for some minutes', () => {
+  test('are valid only with the right secret and for a few minutes', () => {
     expect(nameText(signature.key)).toBe('example.net_second.');
     expect(isGenuine(signature, SECRET, sentMs)).toBe(true);
     expect(isGenuine(signature, 'b3RoZXI=', sentMs)).toBe(false);

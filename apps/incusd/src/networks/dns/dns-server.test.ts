@@ -52,12 +52,12 @@ async function ask(name: string, type: number): Promise<{ readonly code: number;
   return { code: answer.readUInt16BE(2) & 15, records };
 }
 
-test('strangers do not learn that there is a zone', async () => {
+test('a client that is no peer cannot tell that a zone exists', async () => {
   expect(await ask(ZONE, 252)).toEqual({ code: 3, records: [] });
   expect(await ask(ZONE, 1)).toEqual({ code: 4, records: [] });
 });
 
-test('peers get zones whole: networks, instances and records of their own', async () => {
+test('a peer gets the whole zone: networks, instances and custom records', async () => {
   for (const name of [ZONE, REVERSE])
     await slice.ok('PATCH', `/1.0/network-zones/${name}`, { config: { 'peers.second.address': '127.0.0.1' } });
   await slice.ok('POST', `/1.0/network-zones/${ZONE}/records`, { name: 'mail', entries: [{ type: 'MX', value: '1 mx.example.org.' }] });
@@ -92,7 +92,7 @@ test('instances of other projects are in the zones that their projects use', asy
   expect((await ask(REVERSE, 252)).records.slice(2, -1)).toEqual([1, 42, 50].map((host) => `${host}.${REVERSE}. PTR`));
 });
 
-test('a zone is served in any letter case, with its top, wildcards and underscores, and no address beside a CNAME', async () => {
+test('a zone is served in any letter case, with its apex, wildcards and underscores, and no address beside a CNAME', async () => {
   await slice.ok('PATCH', `/1.0/network-zones/${ZONE}`, { config: { 'dns.nameservers': 'ns1.example.org.' } });
   for (const [name, type, value] of [
     ['@', 'MX', '1 @'],
@@ -118,7 +118,7 @@ test('a network only publishes into zones that exist', async () => {
   expect([answer.status, answer.error]).toEqual([400, 'Invalid "dns.zone.forward", network zone "missing" not found']);
 });
 
-test('an address that cannot be listened on is refused, and the former one goes on', async () => {
+test('an unusable listen address is refused, and the previous one keeps working', async () => {
   const answer = await slice.ask('PATCH', '/1.0', { config: { 'core.dns_address': '192.0.2.99:5353' } });
   expect(answer.status).toBe(400);
   expect((await ask(ZONE, 6)).code).toBe(0);

@@ -8,7 +8,7 @@ import { Log } from '../../log.js';
 import { ZoneAnswers } from './zone-answers.js';
 
 const DNS_PORT = 53;
-/** A client that says nothing for so long has gone. */
+/** A connection that is idle for this long is closed. */
 const IDLE_MS = 10_000;
 const CONNECTIONS_MAX = 100;
 
@@ -29,7 +29,10 @@ export class DnsServer {
     @Log private readonly log: Log,
   ) {}
 
-  /** Moves to another address; an empty one ends it. What does not work leaves everything as it was. @throws Fault `invalid` */
+  /**
+   * Changes the listen address; an empty one stops the server. After a failure the previous address still works.
+   * @throws Fault `invalid`
+   */
   async listenOn(address: string): Promise<void> {
     if (address === this.address) return;
     const before = this.address;
@@ -81,14 +84,14 @@ export class DnsServer {
     datagrams.on('error', failed);
     datagrams.on('message', (message, from) => {
       void this.reply(message, from.address, false).then((replies) => {
-        // Whoever asked may be gone; there is nobody to tell.
+        // The client may be gone, and a failed reply needs no action.
         for (const reply of replies) datagrams.send(reply, from.port, from.address, () => undefined);
       });
     });
     return { streams, datagrams, connections };
   }
 
-  /** Messages on a connection come with their length, and are answered in turn. */
+  /** Over TCP, each message is preceded by its length. Queries are answered in order. */
   private converse(socket: Socket): void {
     let pending = Buffer.alloc(0);
     let turn = Promise.resolve();

@@ -17,17 +17,14 @@ import { encodeValue, TTL_MAX_S, type ZoneEntry } from './dns-records.js';
 import { isGenuine, signAnswer } from './transaction-signature.js';
 import { ZoneContent } from './zone-content.service.js';
 
-/** Who may have a zone, as its configuration has it under `peers.NAME.`. */
+/** A server that may transfer a zone, from the zone's `peers.NAME.*` keys. */
 interface ZonePeer {
   readonly keyName: string;
   readonly address: string;
   readonly key: string;
 }
 
-/**
- * Answers other DNS servers that want a whole zone (AXFR, IXFR) or know whether it changed (SOA). Nothing else is asked
- * here: it is they who answer everybody.
- */
+/** Answers zone transfers (AXFR, IXFR) and SOA queries of secondary DNS servers. Those servers answer all other queries. */
 @Injectable()
 export class ZoneAnswers {
   constructor(
@@ -35,7 +32,7 @@ export class ZoneAnswers {
     @Log private readonly log: Log,
   ) {}
 
-  /** @returns Messages to send back; none for what is no question. */
+  /** @returns The replies; none if the message is not a query. */
   async answer(message: Buffer, from: { readonly address: string; readonly isStream: boolean }, nowMs: number): Promise<Buffer[]> {
     const query = readQuery(message);
     if (query === undefined) return [];
@@ -44,7 +41,7 @@ export class ZoneAnswers {
     if (question === undefined || query.questions.length > 1) return refuse(RESPONSE_CODES.failure);
     if (!Object.values(QUERY_TYPES).some((type) => type === question.type)) return refuse(RESPONSE_CODES.notImplemented);
     const zone = this.content.find(nameText(question.labels).replace(/\.$/, ''));
-    // Whoever may not have a zone does not learn that there is one.
+    // An unauthorized client must not learn that the zone exists.
     const access = zone === undefined ? undefined : accessTo(zone, from.address, query.signature, nowMs);
     if (zone === undefined || access === undefined) return refuse(RESPONSE_CODES.noSuchName);
     const answers = await this.records(query, zone, from.isStream, nowMs);
@@ -76,8 +73,8 @@ export class ZoneAnswers {
   }
 
   /**
-   * A secondary server rejects the whole zone for a second SOA record, or for a CNAME beside other data. That can be the address of an
-   * instance that was created later: the CNAME then stays. At the top of the zone it cannot.
+   * A secondary server rejects the whole zone for a second SOA record, or for a CNAME beside other data, such as the address of an instance
+   * that was created later. The CNAME then wins, except at the zone's apex.
    */
   private loadable(zone: ZoneRecord, records: readonly WireRecord[]): WireRecord[] {
     const aliases = new Map(records.filter(({ code }) => code === CNAME).map((record) => [nameKey(record.labels), record]));
@@ -97,7 +94,7 @@ export class ZoneAnswers {
 
 const CNAME = 5;
 
-/** @returns With which secret to sign, empty: with none; undefined for strangers. */
+/** @returns The secret to sign with, empty for an unsigned reply, or undefined if the client is not authorized. */
 function accessTo(
   zone: ZoneRecord,
   address: string,

@@ -15,10 +15,10 @@ import { encodeValue, ownerName, type ZoneEntry } from './dns-records.js';
 
 const TTL_S = 300;
 
-/** Which keys of a network name a zone of which kind. */
+/** The keys with which a network names its forward and reverse zones. */
 const ZONE_KEYS = ['dns.zone.forward', 'dns.zone.reverse.ipv4', 'dns.zone.reverse.ipv6'];
 
-/** What the DNS says in a zone: addresses of networks and instances, and the records somebody made. */
+/** Builds the content of a zone: the addresses of networks and instances, and custom records. */
 @Injectable()
 export class ZoneContent {
   constructor(
@@ -35,7 +35,7 @@ export class ZoneContent {
     );
   }
 
-  /** The record that begins and ends the zone. */
+  /** The SOA record, which begins and ends a zone transfer. */
   start({ name, config }: ZoneRecord, nowMs: number): ZoneEntry {
     // An earlier version accepted any text. Without its SOA record the whole zone would be unusable.
     const primary = [...listItems(config['dns.nameservers']), `hostmaster.${name}`].find((server) => encodeValue('NS', server)) ?? '@';
@@ -43,7 +43,7 @@ export class ZoneContent {
     return { name, ttlS: 3600, type: 'SOA', value };
   }
 
-  /** Everything between its beginning and its end. */
+  /** All records of a zone except its SOA record. */
   async entries(zone: ZoneRecord): Promise<ZoneEntry[]> {
     const servers = listItems(zone.config['dns.nameservers']).map(
       (server): ZoneEntry => ({ name: zone.name, ttlS: TTL_S, type: 'NS', value: server }),
@@ -75,7 +75,7 @@ export class ZoneContent {
         value: address,
       }));
     }
-    // An address leads back to the name that the forward zone has for it. Those of other projects are theirs to tell.
+    // A PTR record names the instance in the forward zone. The zones of other projects publish their own instances.
     const forward = this.store
       .readNow((view) => listZones(view, undefined))
       .filter(({ name, project }) => project === zone.project && listItems(network.config['dns.zone.forward']).includes(name));
@@ -89,7 +89,7 @@ export class ZoneContent {
       .filter((entry) => entry.name.endsWith(`.${zone.name.toLowerCase()}`));
   }
 
-  /** Of the zone's project, and of the others that use its zones. */
+  /** The leases of the zone's project and of the projects that share its zones. */
   private async leasesFor({ project }: ZoneRecord, network: NetworkRecord): Promise<NetworkLease[]> {
     const present = new Set(this.nics.on(network.project, network.name).map((nic) => nic.project));
     const others = this.store.readNow((view) =>

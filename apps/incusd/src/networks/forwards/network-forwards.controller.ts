@@ -59,7 +59,7 @@ export class NetworkForwardsController {
     return sync();
   }
 
-  /** Configuration is merged and ports that are left out stay; a description that is left out goes, as the contract has it. */
+  /** As in Incus, the configuration is merged, omitted ports stay, and an omitted description is cleared. */
   @Patch(':address')
   async patch(
     @CallerOf caller: Caller,

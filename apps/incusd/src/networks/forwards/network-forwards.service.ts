@@ -28,7 +28,7 @@ import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside, requireUnusedForward } from '../ovn/external-addresses.js';
 import { isTaken } from './taken-addresses.js';
 
-/** What the ETag of a forward covers, in the contract's order. */
+/** The fields in the ETag of a forward, in Incus' order. */
 export const networkForwardEtag = (forward: NetworkForward): unknown => [
   forward.listen_address,
   forward.description,
@@ -36,7 +36,10 @@ export const networkForwardEtag = (forward: NetworkForward): unknown => [
   forward.ports,
 ];
 
-/** Addresses of this member whose traffic goes to instances on a bridge. Others have their own. */
+/**
+ * Manages forwards: external addresses whose traffic goes to instances. The network's type decides whether a forward belongs to one member
+ * or to the cluster.
+ */
 @Injectable()
 export class NetworkForwardsService {
   constructor(
@@ -46,12 +49,12 @@ export class NetworkForwardsService {
     @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
   ) {}
 
-  /** Of all members. */
+  /** Lists the forwards of all members. */
   async list(caller: Caller, network: string): Promise<NetworkForward[]> {
     return this.store.read((view) => listNetworkForwards(view, this.network(view, caller, network).id).map(render));
   }
 
-  /** @param onlyHere Looks at this member's only. @throws Fault `not-found`, or `conflict` when several members have it. */
+  /** @param onlyHere Ignores the forwards of other members. @throws Fault `not-found`, or `conflict` if several members have the address */
   async get(caller: Caller, network: string, address: string, onlyHere: boolean): Promise<NetworkForward> {
     return this.store.read((view) => {
       const { id } = this.network(view, caller, network);
@@ -95,7 +98,7 @@ export class NetworkForwardsService {
     return this.rollout.change(caller, 'Failed creating forward', commit, ({ address }) => this.deleteRow(caller, name, address));
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, address: string, change: (current: NetworkForward) => NetworkForwardPut): Promise<void> {
     await this.rollout.change(caller, 'Failed updating forward', () =>
       this.store.transaction(async (tx) => {
@@ -185,7 +188,7 @@ function canonical(text: string): string {
   return ip === undefined ? text.trim() : formatIp(ip);
 }
 
-/** As it is kept: addresses in one form, no blanks around words. */
+/** Normalizes a forward for storage: canonical addresses, no surrounding blanks. */
 function normal({ description, config, ports }: NetworkForwardPut): NetworkForwardPut {
   const target = config['target_address'] ?? '';
   return {

@@ -20,7 +20,7 @@ const refusal = async (...request: Parameters<NetworksSlice['ask']>): Promise<[n
   return [status, error];
 };
 
-test('a forward reaches the firewall, is changed, patched and taken back', async () => {
+test('a forward is applied to the firewall when it is created, replaced, patched and deleted', async () => {
   const made = await slice.ask('POST', URL, { listen_address: '2001:DB8::0001' });
   expect([made.status, made.location]).toEqual([201, `${URL}/2001:db8::1`]);
   await slice.ok('POST', URL, { listen_address: '198.51.100.1', config: { target_address: '192.0.2.2' } });
@@ -45,7 +45,7 @@ test('a forward reaches the firewall, is changed, patched and taken back', async
   ]);
 });
 
-test('an address somebody else answers for is refused', async () => {
+test('a listen address that is already in use is refused', async () => {
   await slice.ok('POST', '/1.0/networks', { name: 'br1', config: { 'ipv4.address': '203.0.113.1/24', 'ipv6.address': 'none' } });
   await slice.ok('PUT', '/1.0/networks/br1', { config: { 'ipv4.address': '203.0.113.1/24', 'ipv4.nat': 'false', 'ipv6.address': 'none' } });
   await slice.ok('POST', URL, { listen_address: '198.51.100.1' });
@@ -63,7 +63,7 @@ test('an address somebody else answers for is refused', async () => {
     ]);
 });
 
-test('allocations name networks, and forwards', async () => {
+test('allocations list networks and forwards', async () => {
   await slice.ok('POST', URL, { listen_address: '198.51.100.1' });
   const shown = (await slice.ok('GET', '/1.0/network-allocations')) as NetworkAllocations[];
   expect(shown.map(({ addresses, type, nat, used_by }) => [addresses, type, nat, used_by])).toEqual([

@@ -9,8 +9,8 @@ import { contains, type IpAddress, networkOf, parseIp, parseSubnet } from '@incu
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
 
 /**
- * Whether somebody else answers for an address already: a forward of this member, a network that is reached without NAT or
- * leaves by that address, or an interface that it is routed to.
+ * Whether an address is already in use: by a forward of this member, a load balancer, a subnet without NAT, a NAT address, a route or a
+ * proxy device.
  */
 export function isTaken(view: View, member: string, network: NetworkRecord, address: IpAddress): boolean {
   const covers = (text: string): boolean => {
@@ -26,14 +26,14 @@ export function isTaken(view: View, member: string, network: NetworkRecord, addr
   );
 }
 
-/** A forward of the address that a proxy device wants to listen at. */
+/** The listen address of a forward that conflicts with a proxy device, if there is one. */
 export function forwardInTheWay(view: View, device: ConfigMap): string | undefined {
   const wanted = proxiedAddresses(device).map((address) => parseIp(address)?.value);
   if (wanted.length === 0) return undefined;
   return listNetworkForwards(view).find(({ listenAddress }) => wanted.includes(parseIp(listenAddress)?.value))?.listenAddress;
 }
 
-/** What of a network can be reached from elsewhere. */
+/** The subnets and addresses of a network that are reachable from outside. */
 const subnetsOf = ({ config }: NetworkRecord): string[] =>
   ['ipv4', 'ipv6'].flatMap((family) => [
     ...(isTrue(config[`${family}.nat`]) ? [] : [config[`${family}.address`] ?? '']),
@@ -50,7 +50,7 @@ const routesOf = (view: View): string[] =>
     ]),
   );
 
-/** One that listens everywhere gives way to a forward. */
+/** A proxy device that listens on all addresses does not conflict with a forward. */
 function proxiedAddresses(device: ConfigMap): string[] {
   const listen = device['type'] === 'proxy' ? parseProxySide(device['listen'] ?? '') : '';
   if (typeof listen === 'string') return [];

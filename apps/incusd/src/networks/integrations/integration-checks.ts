@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { oneLine } from '@incus/api/values/value-checks.js';
 
-/** Bytes, as for every other name. */
+/** The same limit as for other names. */
 const NAME_BYTES_MAX = 63;
 
 export function checkIntegrationName(name: string): void {
@@ -22,7 +22,7 @@ const KEYS = new Set([
 
 export const isSecretIntegrationKey = (key: string): boolean => key === 'ovn.client_key';
 
-/** @throws Fault `invalid` for a type or key the contract does not have. Values are free text. */
+/** @throws Fault `invalid` for a type or key Incus does not have. Values are free text. */
 export function checkIntegration(type: string, config: Readonly<Record<string, string>>): void {
   if (type !== 'ovn') throw invalid(`Invalid integration type ${quote(type)}`);
   for (const key of Object.keys(config)) {

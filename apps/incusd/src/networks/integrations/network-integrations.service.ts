@@ -24,10 +24,10 @@ import { integrationAllowed } from '../core/network-access.js';
 import { checkIntegration, checkIntegrationName, isSecretIntegrationKey } from './integration-checks.js';
 import { transitName, transitOf } from './transit-switches.js';
 
-/** What the ETag of an integration covers: its writable part, as an object. */
+/** The fields in the ETag of an integration: its writable part, as an object. */
 export const integrationEtag = ({ description, config }: NetworkIntegrationPut): unknown => ({ description, config: sorted(config) });
 
-/** Where OVN deployments meet: peers of type `remote` use them. They belong to no project. */
+/** Manages integrations: the databases that connect OVN deployments. Peers of type `remote` use them. They belong to no project. */
 @Injectable()
 export class NetworkIntegrationsService {
   constructor(@StoreOf private readonly store: Store) {}
@@ -57,7 +57,7 @@ export class NetworkIntegrationsService {
     });
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, change: (current: NetworkIntegration) => NetworkIntegrationPut): Promise<void> {
     await this.store.transaction(async (tx) => {
       const integration = getIntegration(tx, name);
@@ -115,7 +115,10 @@ const peersOf = (view: View, name: string): { readonly network: NetworkRecord; r
 const usersOf = (view: View, name: string): string[] =>
   peersOf(view, name).map(({ network, peer }) => link(network.project, 'networks', network.name, 'peers', peer));
 
-/** Other deployments would lose the networks that are connected. @throws Fault `invalid` */
+/**
+ * Refuses a change that would move connected networks to different transit switches: other deployments would lose them.
+ * @throws Fault `invalid`
+ */
 function requireSameTransits(view: View, before: IntegrationRecord, after: IntegrationRecord): void {
   for (const { network, peer } of peersOf(view, before.name))
     if (transitName(before, network, peer) !== transitOf(after, network, peer).name)

@@ -6,12 +6,12 @@ import type { View } from '@incus/db/store/store.js';
 import { renderTemplate } from '@incus/drivers/image/template/template.js';
 import type { OvnTransit } from '@incus/drivers/network/ovn/ovn-network.js';
 
-/** Where the contract has no pattern either. */
+/** Incus' default pattern for the names of transit switches. */
 const PATTERN = 'ts-incus-{{ integrationName }}-{{ projectName }}-{{ networkName }}';
 
 type Named = Pick<NetworkRecord, 'project' | 'name'>;
 
-/** What the switch is called that a network shares with those of other OVN deployments. @throws Fault `invalid` for the pattern */
+/** The name of the transit switch that a network shares with other OVN deployments. @throws Fault `invalid` for the pattern */
 export const transitName = ({ name: integrationName, config }: IntegrationRecord, network: Named, peer: string): string =>
   renderTemplate(config['ovn.transit.pattern'] || PATTERN, {
     ...{ integrationName, projectName: network.project, networkName: network.name, peerName: peer },
@@ -32,7 +32,7 @@ export function transitOf(integration: IntegrationRecord, network: Named, peer: 
   };
 }
 
-/** Those of a network. One whose integration cannot be used is left out: the network works without it. */
+/** The transit switches of a network. One with an unusable integration is left out, so that the network works without it. */
 export const transitsOf = (
   view: View,
   network: Named,

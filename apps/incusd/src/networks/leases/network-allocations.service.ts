@@ -42,7 +42,7 @@ export class NetworkAllocationsService {
     const own = ['ipv4', 'ipv6']
       .map((family) => config[`${family}.${isExternal ? 'gateway' : 'address'}`] ?? '')
       .filter((address) => address.includes('/'));
-    // Of the instances in the network's own project, as in the contract, unless they are not for the caller.
+    // As in Incus, the leases are those of the network's own project, unless the caller may not see its instances.
     const tenant = sees(caller, 'instance', project, '') ? project : caller.project;
     const leases = isExternal ? [] : await this.leases.list({ ...caller, project: tenant }, name);
     const listeners = this.store.readNow((view) => [
@@ -70,7 +70,7 @@ export class NetworkAllocationsService {
           network: name,
           project: tenant,
         })),
-      // What comes in is not hidden behind the network's address.
+      // NAT does not apply to listen addresses.
       ...listeners.map(({ listenAddress, kind }) => ({
         addresses: host(listenAddress),
         hwaddr: '',

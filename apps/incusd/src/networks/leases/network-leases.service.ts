@@ -12,10 +12,10 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network
 import { NetworkNics } from '../nic-attachments.port.js';
 import { StoreOf } from '../../store.port.js';
 
-/** Others have this long to tell what their DHCP servers gave. */
+/** Other members have this long to send their leases. */
 const ASK_MS = 5_000;
 
-/** Addresses in use on networks. */
+/** Lists the addresses in use on networks. */
 @Injectable()
 export class NetworkLeases {
   constructor(
@@ -33,7 +33,9 @@ export class NetworkLeases {
     return caller.identity.kind === 'member' ? this.here(network, caller.project) : this.of(network, caller.project);
   }
 
-  /** Those of a project's instances, on all members that answer; the network's own addresses only for its own project. */
+  /**
+   * Collects the leases of a project's instances from all members that answer. Only the network's own project gets its gateway addresses.
+   */
   async of(network: NetworkRecord, project: string): Promise<NetworkLease[]> {
     const path = `/1.0/networks/${pathEscape(network.name)}/leases?project=${encodeURIComponent(project)}`;
     const [here, others] = await Promise.all([
@@ -46,7 +48,7 @@ export class NetworkLeases {
     return [...all.values()];
   }
 
-  /** As far as this member knows. */
+  /** The leases that this member knows. */
   async here(network: NetworkRecord, project: string): Promise<NetworkLease[]> {
     const known = this.nics.on(network.project, network.name).filter((nic) => nic.project === project);
     const leases = await networkDriver(this.drivers, network.type).leases(network, known, this.member());

@@ -29,9 +29,9 @@ import { withoutEmpty } from '../core/network-config.js';
 import type { NewNetworkRequest } from './new-network-request.js';
 
 /**
- * Creation of networks that several members have: each member's share first (`target`), then the network as a whole; or,
- * as an extension, at once: with the same share for all, but for what is said of single ones (`x_member_config`), and on all or
- * none. Members that are offline make theirs when they are back.
+ * Creates networks in a cluster, in one of two ways. As in Incus, the network is defined on each member (`target`) and then created as a
+ * whole. Or one request creates it on all members or none, with member-specific keys in `x_member_config`. Offline members create their
+ * part when they return.
  */
 @Injectable()
 export class ClusteredNetworks {
@@ -43,7 +43,7 @@ export class ClusteredNetworks {
     @Inject(OverlayNetworks) private readonly overlays: OverlayNetworks,
   ) {}
 
-  /** Whether a network is created for more than this member. @throws Fault `invalid` for values of members that there cannot be */
+  /** Whether a network has to be created for more than this member. @throws Fault `invalid` for `x_member_config` outside a cluster */
   concerns(view: View, project: string, { name, x_member_config: configs = {} }: NetworksPost): boolean {
     const network = findNetwork(view, this.thisMember.name, project, name);
     const isShared = Object.keys(configs).length > 0;
@@ -51,7 +51,7 @@ export class ClusteredNetworks {
     return isShared || membersOf(view).length > 1 || (network !== undefined && network.state !== 'created');
   }
 
-  /** One member's share. @throws Fault */
+  /** Defines a pending network on one member. @throws Fault */
   async define(target: string, { driver, type, project, post, event }: NewNetworkRequest): Promise<void> {
     if (!this.thisMember.isClustered) throw notFound('Cluster member not found');
     if (Object.keys(post.x_member_config ?? {}).length > 0) throw invalid('x_member_config cannot be used with target');
@@ -66,7 +66,10 @@ export class ClusteredNetworks {
     });
   }
 
-  /** @throws Fault `internal`, as in the contract. What was defined before stays, to be tried again; all else is undone. */
+  /**
+   * After a failure, a network that was defined beforehand stays for a retry. Otherwise everything is undone.
+   * @throws Fault `internal`, as in Incus
+   */
   async create(wanted: NewNetworkRequest): Promise<void> {
     const { driver, post, project, event } = wanted;
     for (const key of Object.keys(post.config))
@@ -83,7 +86,7 @@ export class ClusteredNetworks {
     driver.validateAddresses(post.name, config);
     const { id, isNew } = await this.store.transaction((tx) => this.want(tx, wanted, config));
     try {
-      // This member's part first: what fails here leaves the others as they are.
+      // This member goes first, so that a failure here leaves the others unchanged.
       await this.reconciler.make(id);
       await this.peers.make('network', id);
     } catch (error) {
@@ -96,14 +99,14 @@ export class ClusteredNetworks {
     });
   }
 
-  /** Whoever made its part removes it. */
+  /** Deletes the network's rows. Each member that created its part then removes it. */
   private async undo(id: number): Promise<void> {
     await this.store.transaction((tx) => deleteNetwork(tx, id));
     // The client gets the error of the creation. A member that keeps a leftover logs that.
     await this.peers.failuresOf(undefined, { kind: 'network', baseRevision: this.store.revision, here: this.reconciler.reconcile() });
   }
 
-  /** Nothing may use it before all have it: so it is marked until then. */
+  /** Stores the network in the state `errored`, so that nothing uses it before all members have it. */
   private async want(
     tx: Tx,
     { type, project, post }: NewNetworkRequest,

@@ -6,11 +6,14 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import type { View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
-/** Whether two networks would be in each other's way: a network without a VLAN takes the whole interface. */
+/** Whether two networks conflict. A network without a VLAN takes the whole interface. */
 const sharesInterface = (a: ConfigMap, b: ConfigMap): boolean =>
   a['parent'] === b['parent'] && (!a['vlan'] || !b['vlan'] || a['vlan'] === b['vlan']);
 
-/** Checks that no other network uses an exclusive parent on a member. A parent that is a bridge here may be shared. @throws Fault `invalid` */
+/**
+ * Checks that no other network uses an exclusive parent on a member. A parent that is a bridge here may be shared.
+ * @throws Fault `invalid`
+ */
 export function requireFreeParent(
   view: View,
   member: string,

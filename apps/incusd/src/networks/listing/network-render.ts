@@ -3,7 +3,7 @@ import type { Network } from '@incus/api/networks/network.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { sharedNetworkKeys } from '../core/network-config.js';
 
-/** What the ETag of a network covers, in the contract's order. */
+/** The fields in the ETag of a network, in Incus' order. */
 export const networkEtag = (network: Network): unknown => [
   network.name,
   network.managed,
@@ -14,7 +14,7 @@ export const networkEtag = (network: Network): unknown => [
 
 const NETWORK_STATUS = { pending: 'Pending', created: 'Created', errored: 'Errored' } as const;
 
-/** A managed network as the contract shows it. @param available False: it could not be brought up on this member. */
+/** Renders a managed network for the API. @param options.available False if it could not be started on this member. */
 export function renderNetwork(
   network: NetworkRecord,
   options: { readonly member: string; readonly available: boolean; readonly usedBy: readonly string[] },
@@ -40,7 +40,7 @@ export const asWhole = (network: NetworkRecord, shown: Network): Network => ({
   status: NETWORK_STATUS[network.state],
 });
 
-/** An interface of the host that is no managed network. */
+/** Renders an unmanaged interface of the host. */
 export const renderInterface = (name: string, type: string, usedBy: readonly string[]): Network => ({
   config: {},
   description: '',

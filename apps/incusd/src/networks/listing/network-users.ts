@@ -8,16 +8,16 @@ import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { sees, seesInherited } from '../../access/rights.js';
 
 /**
- * Who uses which network, read once for any number of networks. As in the contract, an instance counts once for each of
- * its NICs on a network, a profile once.
+ * An index of the users of all networks. Build it once for any number of lookups. As in Incus, an instance is listed once for each of its
+ * NICs on a network, and a profile once.
  */
 export class NetworkUsers {
   private readonly byNetwork = new Map<string, string[]>();
   private readonly byInterface = new Map<string, string[]>();
 
   /**
-   * @param networks All managed networks: one may be built on another.
-   * @param caller Only what they may see counts; undefined: everything.
+   * @param networks All managed networks, because one may use another.
+   * @param caller Only users that the caller may see are listed. Default: all users.
    */
   constructor(view: View, networks: readonly NetworkRecord[], caller?: Caller) {
     const all = (): boolean => true;
@@ -28,7 +28,7 @@ export class NetworkUsers {
       if (network.state !== 'created' || !seesNetworks(network.project, network.name)) continue;
       const url = link(network.project, 'networks', network.name);
       for (const below of new Set([network.config['network'] ?? '', network.config['parent'] ?? ''])) {
-        // Only networks of the default project can be built upon. A bridge's parent may be an interface of its own name.
+        // Only networks of the default project can be an uplink or a parent. A network may have the same name as its parent.
         const isItself = network.project === DEFAULT_PROJECT && network.name === below;
         if (below !== '' && !isItself) add(this.byInterface, key(DEFAULT_PROJECT, below), url);
       }

@@ -7,7 +7,7 @@ import { OvnSettings } from '../ovn/ovn-settings.js';
 /** Open vSwitch makes one of these on every host where it runs: in the kernel, or in user space. */
 const SWITCHES = ['ovs-system', 'ovs-netdev'];
 
-/** Interfaces of the host that are no managed networks. Only the database of Open vSwitch tells which of them are its bridges. */
+/** Lists the host's unmanaged interfaces. Bridges of Open vSwitch can only be recognized through its database. */
 @Injectable()
 export class UnmanagedInterfaces {
   constructor(

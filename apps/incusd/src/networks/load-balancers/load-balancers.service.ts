@@ -30,7 +30,7 @@ import { networkEvent } from '../core/network-events.js';
 import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside } from '../ovn/external-addresses.js';
 
-/** What the ETag of a load balancer covers, in the contract's order. */
+/** The fields in the ETag of a load balancer, in Incus' order. */
 export const loadBalancerEtag = (balancer: NetworkLoadBalancer): unknown => [
   balancer.listen_address,
   balancer.description,
@@ -39,7 +39,7 @@ export const loadBalancerEtag = (balancer: NetworkLoadBalancer): unknown => [
   balancer.ports,
 ];
 
-/** Addresses whose connections several instances of an OVN network share. */
+/** Manages load balancers: addresses whose connections are spread over several instances. */
 @Injectable()
 export class LoadBalancersService {
   constructor(
@@ -58,7 +58,7 @@ export class LoadBalancersService {
     return this.store.read((view) => render(find(view, this.network(view, caller, network), address)));
   }
 
-  /** Whether the instances behind it answer, as far as they are checked. */
+  /** The health of the backends, if health checks are enabled. */
   async state(caller: Caller, name: string, address: string): Promise<NetworkLoadBalancerState> {
     const { type, balancer } = await this.store.read((view) => {
       const network = this.network(view, caller, name);
@@ -93,7 +93,7 @@ export class LoadBalancersService {
     return this.rollout.change(caller, 'Failed creating load balancer', commit, ({ address }) => this.deleteRow(caller, name, address));
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(
     caller: Caller,
     name: string,

@@ -28,7 +28,7 @@ interface Claim {
   readonly kind: 'router' | 'subnet' | 'nat' | 'listener' | 'route';
   readonly network: number;
   readonly subnet: IpInterface;
-  /** Of a route. */
+  /** For a route, the NIC that has it. */
   readonly owner?: NicName;
 }
 
@@ -45,8 +45,9 @@ const ANY_MEMBER = '';
 const PROXIED_PREFIXES = { 4: 26, 6: 122 } as const;
 
 /**
- * Whether a network can be reached by an address of its uplink.
- * @param what That is to listen there, as `Forward`. @throws Fault `invalid`, in the contract's words
+ * Checks that a network may listen on an address of its uplink.
+ * @param what Names the listener in messages, such as `Forward`.
+ * @throws Fault `invalid`, with Incus' messages
  */
 export function requireOutside(view: View, network: NetworkRecord, address: IpAddress, what: string): void {
   if (network.config['network'] === 'none') throw invalid(`Isolated OVN network cannot use network ${what.toLowerCase()}s`);
@@ -56,7 +57,10 @@ export function requireOutside(view: View, network: NetworkRecord, address: IpAd
     throw invalid(`${what} listen address ${quote(formatCidr(subnet))} overlaps with another network or NIC`);
 }
 
-/** Subnets without NAT, and addresses for NAT, are seen outside. @throws Fault `invalid`, in the contract's words */
+/**
+ * Checks the addresses of a network that are visible on its uplink: subnets without NAT, and NAT addresses.
+ * @throws Fault `invalid`, with Incus' message
+ */
 export function requireExternalSubnets(view: View, network: NetworkRecord): void {
   const uplink = uplinkOf(view, network);
   for (const key of FAMILIES.map((family) => `${family}.nat.address`))
@@ -72,9 +76,9 @@ export function requireExternalSubnets(view: View, network: NetworkRecord): void
 }
 
 /**
- * Whether an interface may have its external routes and addresses. Devices that are not on OVN pass.
- * @param former The device so far: its routes are not compared with those of others again.
- * @throws Fault `invalid`, in the contract's words
+ * Checks the external routes and addresses of a NIC. NICs on networks without an uplink pass.
+ * @param former The stored device. Its routes are not checked for overlaps again.
+ * @throws Fault `invalid`, with Incus' messages
  */
 export function requireExternalOfNic(view: View, own: NicName, nic: ConfigMap, former: ConfigMap = {}): void {
   const [routes, addresses] = [externalRoutes(nic), externalAddresses(nic)];
@@ -105,7 +109,7 @@ export function requireExternalOfNic(view: View, own: NicName, nic: ConfigMap, f
   }
 }
 
-/** A forward stays while an interface sends from its address. @throws Fault `invalid` */
+/** A forward cannot be deleted while a NIC has its address as external address. @throws Fault `invalid` */
 export function requireUnusedForward(view: View, network: NetworkRecord, address: string): void {
   const user = devicesOn(view, [network]).find(({ nic }) => externalAddresses(nic).includes(address));
   if (user !== undefined)
@@ -139,7 +143,7 @@ const externalAddresses = (nic: ConfigMap): string[] =>
 const isAnycast = (uplink: NetworkRecord, subnet: IpInterface): boolean =>
   isRouted(uplink) && isTrue(uplink.config[`ipv${subnet.address.family}.routes.anycast`]);
 
-/** Claims that overlap a subnet. With anycast there are none: routers outside choose. */
+/** The claims that overlap a subnet. With anycast, overlaps are allowed. */
 function rivalsOf(view: View, uplink: NetworkRecord, subnet: IpInterface): Claim[] {
   if (isAnycast(uplink, subnet)) return [];
   return claimsOn(view, uplink).filter((claim) => overlaps(claim.subnet, subnet));
@@ -157,7 +161,7 @@ const claimsOf = ({ id, config }: NetworkRecord): Claim[] =>
     ...(isTrue(config[`${family}.nat`]) ? [] : claimOf('subnet', id, config[`${family}.address`])),
   ]);
 
-/** Of all OVN networks on an uplink, and the uplink's own forwards. */
+/** The claims of all networks on an uplink, and of the uplink's own forwards. */
 function claimsOn(view: View, uplink: NetworkRecord): Claim[] {
   const networks = listNetworks(view, ANY_MEMBER, undefined).filter(
     (network) => hasUplink(network) && network.config['network'] === uplink.name,

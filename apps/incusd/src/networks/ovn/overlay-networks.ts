@@ -12,7 +12,7 @@ import { requireExternalSubnets } from './external-addresses.js';
 import { requireTargets } from './target-subnets.js';
 import { hasUplink, withUplink } from './uplink-choice.js';
 
-/** What OVN networks need of others: an uplink, an address on it, and subnets that it leads to them. */
+/** Chooses the uplink of an OVN network and its addresses there, and checks that the uplink routes the network's subnets. */
 @Injectable()
 export class OverlayNetworks {
   constructor(
@@ -20,7 +20,7 @@ export class OverlayNetworks {
     @ServerCertificate private readonly certificate: ServerCertificate,
   ) {}
 
-  /** Completes the configuration of a network that was just written. Others stay as they are. @throws Fault `invalid` */
+  /** Completes the configuration of a network that was just written. Does nothing for a type without an uplink. @throws Fault `invalid` */
   async settle(tx: Tx, id: number): Promise<void> {
     const network = findNetworkById(tx, this.member(), id);
     if (network === undefined || !hasUplink(network)) return;
@@ -28,7 +28,7 @@ export class OverlayNetworks {
     await updateNetwork(tx, this.member(), id, { description: network.description, config: this.settled(tx, network) });
   }
 
-  /** The configuration as it is to be stored. @throws Fault `invalid` */
+  /** Returns the complete configuration to store. @throws Fault `invalid` */
   settled(view: View, network: NetworkRecord): ConfigMap {
     if (!hasUplink(network)) return network.config;
     requireTargets(view, network);

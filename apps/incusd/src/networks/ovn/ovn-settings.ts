@@ -11,7 +11,7 @@ import { macPatternOfNetwork } from '../core/mac-patterns.js';
 /** Where this member finds OVN and Open vSwitch, as the server's configuration says now. */
 @Injectable()
 export class OvnSettings {
-  /** Set by the one who repairs networks. */
+  /** Set by the reconciler of OVN networks. */
   onForeignChange: () => void = () => undefined;
 
   constructor(
@@ -19,27 +19,27 @@ export class OvnSettings {
     @LocalStoreOf private readonly local: LocalStore,
   ) {}
 
-  /** The database of OVN in which the networks are. */
+  /** OVN's northbound database. */
   northbound(): OvsdbRemote {
     return northboundOf(this.values);
   }
 
-  /** The switch of this host. */
+  /** The database of this host's Open vSwitch. */
   openVSwitch(): OvsdbRemote {
     return { addresses: this.values.text('network.ovs.connection') };
   }
 
-  /** Where instances are attached. */
+  /** The Open vSwitch bridge that NICs are attached to. */
   integration(): { readonly openVSwitch: string; readonly bridge: string } {
     return { openVSwitch: this.openVSwitch().addresses, bridge: this.values.text('network.ovn.integration_bridge') };
   }
 
-  /** For the MAC address of a network's router, or of its bridge. */
+  /** The pattern for the MAC address of a network's router or bridge. */
   macPattern(network: number): string | undefined {
     return this.store.readNow((view) => macPatternOfNetwork(view, network));
   }
 
-  /** Tells the networks of this cluster from those of others in the same database. */
+  /** Distinguishes this cluster's networks from those of other clusters in the same northbound database. */
   get owner(): string {
     return this.store.cluster;
   }

@@ -10,7 +10,7 @@ import { StoreOf } from '../../store.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { NetworkNics } from '../nic-attachments.port.js';
 
-/** Gives the OVN driver the database to plan from, and a place for the addresses of NICs. */
+/** Lets the OVN driver read networks from the cluster's database and store the addresses of NICs there. */
 @Injectable()
 export class StoredNetworks {
   constructor(

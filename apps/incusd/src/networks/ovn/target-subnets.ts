@@ -7,7 +7,10 @@ import type { View } from '@incus/db/store/store.js';
 import { contains, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { subnetsOf } from '@incus/drivers/network/ovn/ovn-addresses.js';
 
-/** A network keeps the subnets that its forwards and load balancers lead to. @throws Fault `invalid`, in the contract's words */
+/**
+ * Checks that the targets of a network's forwards and load balancers are still in its subnets.
+ * @throws Fault `invalid`, with Incus' message
+ */
 export function requireTargets(view: View, { id, config }: Pick<NetworkRecord, 'id' | 'config'>): void {
   const subnets = subnetsOf(config);
   const require = (what: string, address: string): void => {

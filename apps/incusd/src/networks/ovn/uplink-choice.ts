@@ -26,14 +26,13 @@ export const hasUplink = (network: Pick<NetworkRecord, 'type'>): boolean => capa
 
 const addressKey = (family: IpFamily): string => `volatile.network.ipv${family}.address`;
 
-/** Address that a router without a range gives itself. */
+/** Derives a router's address from the subnet of an uplink that has no range for OVN. */
 export type RouterAddress = (network: IpInterface) => string | undefined;
 
 /**
- * The configuration of an OVN network with its uplink, and with an address on that.
- *
- * @param ownAddress For IPv6 uplinks that keep no range for OVN.
- * @throws Fault `invalid`, in the contract's words, when there is no uplink, or it is not allowed or has no room
+ * Adds the uplink and the router's addresses on it to the configuration of an OVN network.
+ * @param ownAddress For IPv6 uplinks without a range for OVN.
+ * @throws Fault `invalid` if there is no uplink, or it is not allowed or has no free address
  */
 export function withUplink(view: View, member: string, network: NetworkRecord, ownAddress: RouterAddress): ConfigMap {
   const { [addressKey(4)]: had4, [addressKey(6)]: had6, ...config } = network.config;
@@ -77,7 +76,7 @@ interface Wanted {
   readonly ownAddress: RouterAddress;
 }
 
-/** An address that the network has already stays, as long as it is one of the uplink. */
+/** A network keeps its address as long as that is in the uplink's subnet. */
 function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, ownAddress }: Wanted): string {
   const gateway = uplinkGateway(uplink.config, family);
   const subnet = gateway && networkOf(gateway);
@@ -101,7 +100,7 @@ function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, ownAdd
 
 /**
  * Parses the routes of an uplink and the subnets of a project once, for any number of subnets.
- * @returns Checks that the uplink routes a subnet to the project's networks. It throws Fault `invalid`, in the contract's words.
+ * @returns Checks that the uplink routes a subnet to the project's networks. It throws Fault `invalid`, with Incus' message.
  */
 export function routedCheck(
   uplink: Pick<NetworkRecord, 'name' | 'config'>,

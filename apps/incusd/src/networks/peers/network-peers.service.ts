@@ -27,10 +27,10 @@ import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.j
 import { networkEvent } from '../core/network-events.js';
 import { NetworkRollout } from '../reconcile/network-rollout.js';
 
-/** What the ETag of a peer covers, in the contract's order. */
+/** The fields in the ETag of a peer, in Incus' order. */
 export const networkPeerEtag = ({ name, description, config }: NetworkPeer): unknown => [name, description, sorted(config)];
 
-/** Links between OVN networks, also of different projects. One works when both networks have it. */
+/** Manages peerings between networks, also of different projects. A peering works once both networks have it. */
 @Injectable()
 export class NetworkPeersService {
   constructor(
@@ -76,7 +76,7 @@ export class NetworkPeersService {
     );
   }
 
-  /** A way to networks of other OVN deployments: their databases are asked first, so that nothing is stored that cannot work. */
+  /** Creates a peering with other OVN deployments. It joins the transit switch first, so that a peering that cannot work is not stored. */
   private async createRemote(caller: Caller, name: string, post: NetworkPeersPost): Promise<{ readonly project: string }> {
     const { target_integration: integration = '' } = post;
     const check = (view: View): NetworkRecord => {
@@ -118,11 +118,11 @@ export class NetworkPeersService {
       await this.drivers.get(type)?.transits?.leave(transit);
     } catch (error) {
       const advice = 'Create and delete the peer again when its databases answer';
-      throw faultFrom(`${outcome}, but its place on transit switch ${quote(transit.name)} is still taken. ${advice}`, error);
+      throw faultFrom(`${outcome}, but its addresses on transit switch ${quote(transit.name)} are still reserved. ${advice}`, error);
     }
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, peer: string, change: (current: NetworkPeer) => NetworkPeerPut): Promise<void> {
     await this.store.read((view) => this.network(view, caller, name));
     await this.rollout.change(caller, 'Failed updating peer', () =>
@@ -157,7 +157,7 @@ export class NetworkPeersService {
     try {
       await this.rollout.change(caller, 'Failed deleting peer', commit);
     } finally {
-      // The row is gone even if a member could not apply that, so no later request would free the place.
+      // The row is gone even if a member could not apply that, so no later request would free the port.
       if (transit !== undefined) await this.leave(asked, transit, `Peer ${quote(peer)} is deleted`);
     }
   }
@@ -190,7 +190,7 @@ const usesTransit = (view: View, network: NetworkRecord, name: string): boolean 
     (peer) => peer.targetIntegration !== '' && transitName(getIntegration(view, peer.targetIntegration), network, peer.name) === name,
   );
 
-/** Access lists whose rules name it. */
+/** The URLs of the ACLs whose rules name a peer. */
 const usersOf = (view: View, network: NetworkRecord, peer: string): string[] =>
   aclsNaming(view, network, peer).map((acl) => link(network.project, 'network-acls', acl.name));
 

@@ -16,7 +16,7 @@ export class NetworkRollout {
   ) {}
 
   /**
-   * @param attempted Stands before the reason when `commit` fails.
+   * @param attempted Begins the error message, such as `Failed creating forward`.
    * @param undo Deletes an object that `commit` created, when a member cannot apply it. Without it the change stays saved.
    * @throws Fault
    */

@@ -20,7 +20,7 @@ import { NetworkNics } from '../nic-attachments.port.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 
-/** What drivers get of a network: its configuration with what belongs to it in the database. */
+/** Builds the spec that a driver gets: a network's configuration with its ACLs, forwards and other related objects. */
 @Injectable()
 export class NetworkSpecs {
   /** Each unknown peer is logged once. */
@@ -33,7 +33,7 @@ export class NetworkSpecs {
     @Log private readonly log: Log,
   ) {}
 
-  /** @throws Fault `invalid` for an access list that does not exist */
+  /** @throws Fault `invalid` for an ACL that does not exist */
   of(network: NetworkRecord): NetworkSpec {
     return this.store.readNow((view) => {
       const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === this.member());
@@ -47,7 +47,7 @@ export class NetworkSpecs {
     return this.nics.on(network.project, network.name).toSorted((a, b) => a.instanceId - b.instanceId);
   }
 
-  /** A link that the other network has, too. */
+  /** A peering that the other network has confirmed. Empty otherwise. */
   private peer(view: View, { targetId }: NetworkPeerRecord): OvnPeer[] {
     const other = targetId === undefined ? undefined : findNetworkById(view, this.member(), targetId);
     if (other === undefined) return [];

@@ -17,10 +17,13 @@ const TABLES: readonly SetTable[] = ['inet', 'bridge'];
 
 const objectOf = ({ project, name }: SetName): AppliedObject => ({ type: 'network_address_set', project, name });
 
-/** What rules of this host call a set. Bridges belong to the default project; sets of others must not be taken for its own. */
+/**
+ * The name of a set in this host's firewall. Sets of other projects are named by ID, so that they cannot collide with the default
+ * project's.
+ */
 export const setKey = ({ project, id, name }: SetName): string => (project === DEFAULT_PROJECT ? name : `p.${id}`);
 
-/** Sets of addresses in this host's firewall: those that rules name, with what the database has in them. */
+/** Keeps the address sets in this host's firewall up to date. Only sets that a rule names are written. */
 @Injectable()
 export class AddressSetsHere {
   /** Contents by name, as they were last written. */
@@ -34,7 +37,7 @@ export class AddressSetsHere {
     @Log private readonly log: Log,
   ) {}
 
-  /** Call before rules of the lists are written. */
+  /** Writes the sets that these ACLs name. Call it before their rules are written. */
   require(table: SetTable, lists: readonly AclRules[]): Promise<void> {
     const names = new Set(addressSetsIn(lists));
     if (names.size === 0) return Promise.resolve();

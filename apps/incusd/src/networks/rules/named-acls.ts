@@ -14,11 +14,10 @@ import { setKey } from './address-sets-here.js';
 import { peersNamedBy, peerSubjects } from './peer-subjects.js';
 
 /**
- * The access lists that a `security.acls` option names.
- *
- * @param project The one whose networks are used.
+ * Loads the ACLs that a `security.acls` option names.
+ * @param project The project that owns the networks.
  * @param type The type of the network that they apply to. Without one, the host's firewall enforces them.
- * @throws Fault `invalid` for one that does not exist, is named twice, or holds what a bridge cannot do.
+ * @throws Fault `invalid` for an ACL that does not exist, is named twice, or has subjects that the network does not support
  */
 export function namedAcls(view: View, project: string, option: string | undefined, type?: string): NetworkAclRecord[] {
   const takesNames = type !== undefined && capabilitiesOf({ type }).namedAclSubjects;
@@ -76,7 +75,7 @@ const withAddresses = (rules: readonly NetworkAclRule[], addressesOf: (subject: 
     return [{ ...rule, ...(source ? { source } : {}), ...(destination ? { destination } : {}) }];
   });
 
-/** By subject of a rule, the name that the firewall of this host has for the set: it knows the sets of all projects. */
+/** Maps the subject `$NAME` to the set's name in this host's firewall, which holds the sets of all projects. */
 const setKeysOf = (view: View, project: string): ReadonlyMap<string, string> =>
   new Map(listAddressSetNames(view).flatMap((set) => (set.project === project ? [[`$${set.name}`, `$${setKey(set)}`] as const] : [])));
 
@@ -90,7 +89,7 @@ function withSetKeys(acl: NetworkAclRecord, keys: ReadonlyMap<string, string>): 
   return { ...acl, ingress: acl.ingress.map(keyed), egress: acl.egress.map(keyed) };
 }
 
-/** Names of other lists, and of whole sets of addresses, mean something to OVN networks only. @throws Fault `invalid` */
+/** Refuses subjects that the host's firewall cannot resolve: other ACLs, peers, `@internal` and `@external`. @throws Fault `invalid` */
 export function requireAddressSubjects(acl: Pick<NetworkAclRecord, 'ingress' | 'egress'>): void {
   for (const rule of [...acl.ingress, ...acl.egress]) {
     const named = rule.state === 'disabled' ? undefined : namedSubject(rule);

@@ -49,7 +49,7 @@ export function requireKnownPeers(view: View, project: string, option: string | 
 export const aclsNaming = (view: View, { project, name }: Pick<NetworkRecord, 'project' | 'name'>, peer: string): NetworkAclRecord[] =>
   listNetworkAcls(view, project).filter((acl) => peersNamedBy(acl).includes(`@${name}/${peer}`));
 
-/** Before a network is renamed or deleted. @throws Fault `invalid` */
+/** Refuses to rename or delete a network while an ACL names one of its peers. @throws Fault `invalid` */
 export function requireNotNamedByAcls(view: View, network: NetworkRecord): void {
   for (const { name } of listNetworkPeers(view, network.id)) {
     const [acl] = aclsNaming(view, network, name);

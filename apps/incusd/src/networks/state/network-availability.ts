@@ -22,12 +22,12 @@ export class NetworkAvailability {
     this.warnings.report({ kind: 'networkUnavailable', message: reason, entity: { type: 'network', id } });
   }
 
-  /** The database was exchanged for another: its networks have other keys. */
+  /** Call after the database was replaced: its networks have different IDs. */
   forgetAll(): void {
     this.reasons.clear();
   }
 
-  /** Key → why, of all that are not up. */
+  /** The reason for each unavailable network, by its ID. */
   get unavailable(): ReadonlyMap<number, string> {
     return this.reasons;
   }

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 
 /**
- * Lets one change of networks at a time happen on this member: two creations must not pick the same subnet, and a
- * network must not be changed while it is brought up, renamed or removed. Reading never waits.
+ * Serializes changes of networks on this member: two creations must not pick the same subnet, and a network must not be changed while it is
+ * started, renamed or removed. Reads never wait.
  */
 @Injectable()
 export class NetworkTurns {

@@ -2,16 +2,16 @@ import { Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
-/** What of a network only its firewall knows, as texts to compare. */
+/** The rules of a network that are not part of its configuration, serialized for comparison. */
 export interface NetworkRules {
-  /** Access lists whose rules are kept apart from the interfaces that have them. */
+  /** The ACLs that a driver can apply without touching NICs. */
   readonly acls: string;
   readonly others: string;
 }
 
 /**
- * The networks that are up on this member, as they were last made: so that what the database says can be compared. Whoever
- * makes or removes one says so here before the database does, or it would be done a second time.
+ * The networks that are up on this member, as they were last applied, for comparison with the database. Record a change here before it is
+ * committed, or the reconciler applies it a second time.
  */
 @Injectable()
 export class NetworksHere {
@@ -21,7 +21,7 @@ export class NetworksHere {
   /** Called when a network is noted for the first time. */
   onAdded: () => void = () => undefined;
 
-  /** @param rules What its firewall was given besides. Default: as before. */
+  /** @param rules The rules that were applied with it. Default: unchanged. */
   note(network: NetworkRecord, rules?: NetworkRules): void {
     const isNew = !this.networks.has(network.id);
     this.networks.set(network.id, network);
@@ -42,13 +42,13 @@ export class NetworksHere {
     return this.networks.get(id);
   }
 
-  /** The database was exchanged for another, in which the same networks have other keys. */
+  /** Call after the database was replaced: the same networks have different IDs in the new one. */
   rekey(known: readonly NetworkRecord[]): void {
     const [networks, rules] = [[...this.networks.values()], new Map(this.rules)];
     this.networks.clear();
     this.rules.clear();
     networks.forEach((network, at) => {
-      // What the other database does not have must not be taken for something that it has.
+      // A network that the new database lacks gets a negative ID, which cannot match any of its networks.
       const id = known.find(({ project, name }) => project === network.project && name === network.name)?.id ?? -1 - at;
       this.note({ ...network, id }, rules.get(network.id));
     });
@@ -63,7 +63,7 @@ export class NetworksHere {
     return this.all.filter((network) => capabilitiesOf(network).routedBy === 'host');
   }
 
-  /** Whether it is here the way the record has it. */
+  /** Whether the network was last applied with this name and configuration. */
   isAs(network: NetworkRecord): boolean {
     const here = this.networks.get(network.id);
     if (here === undefined || here.name !== network.name) return false;

@@ -7,7 +7,7 @@ import { Log } from '../../log.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
-/** Other firewalls come and go after us: Docker's with the first container, others with a reload. */
+/** Other firewalls change at any time: Docker's with its first container, others with a reload. */
 const LOOK_MS = 60_000;
 
 /** Warns when the host's firewall blocks instances: another program's rules drop their traffic, or bridge netfilter is off. */
@@ -39,7 +39,7 @@ export class ForwardingWatch {
     await this.looking;
   }
 
-  /** A network is new or has other addresses. */
+  /** Checks the firewall now. Call it when a network is new or its addresses have changed. */
   look(): void {
     if (this.timer === undefined) return;
     this.isOutdated = true;

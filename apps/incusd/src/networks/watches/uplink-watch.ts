@@ -5,10 +5,10 @@ import { Settings } from '../../config/settings.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
-/** A cable that is pulled out tells nobody. */
+/** The carrier is polled: the daemon gets no event when a cable is unplugged. */
 const LOOK_MS = 15_000;
 
-/** Warns while an interface of the host that a network is built on has no connection. */
+/** Warns while an interface of the host that a network uses has no carrier. */
 @Injectable()
 export class UplinkWatch {
   private timer: NodeJS.Timeout | undefined;
@@ -47,7 +47,7 @@ export class UplinkWatch {
   }
 }
 
-/** One that is not there is with an instance, or unplugged: then the network is unavailable, which is said elsewhere. */
+/** A missing interface does not count: it was passed to an instance, or the network is already reported as unavailable. */
 async function isDown(name: string): Promise<boolean> {
   const state = await readFile(`/sys/class/net/${name}/operstate`, 'utf8').catch(() => '');
   return ['down', 'lowerlayerdown'].includes(state.trim());

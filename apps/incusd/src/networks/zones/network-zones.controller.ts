@@ -22,10 +22,10 @@ import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
 import { NetworkZonesService, zoneEtag, zoneRecordEtag } from './network-zones.service.js';
 
-/** The contract leaves the project out of the links in lists. */
+/** Incus leaves the project out of the links in lists. */
 const urlOf = (...segments: readonly string[]): string => link(DEFAULT_PROJECT, 'network-zones', ...segments);
 
-/** Entries that were never given count as null in ETags only. */
+/** A record without entries shows an empty list. Only its ETag treats that as null. */
 const shown = (record: NetworkZoneRecord): NetworkZoneRecord => ({ ...record, entries: record.entries ?? [] });
 
 @Controller('1.0/network-zones')

@@ -41,14 +41,14 @@ import { checkNameServers, checkRecordEntries, requireDnsName } from './servable
 import { checkEntryConfig, checkZoneConfig, checkZoneName, isSecretZoneKey } from './zone-checks.js';
 import { zoneAllowed } from '@incus/api/projects/project-restrictions.js';
 
-/** What the ETag of a zone covers, in the contract's order. */
+/** The fields in the ETag of a zone, in Incus' order. */
 export const zoneEtag = (zone: Pick<NetworkZone, 'name' | 'description' | 'config'>): unknown => [
   zone.name,
   zone.description,
   sorted(zone.config),
 ];
 
-/** What the ETag of a zone's record covers: its writable part, as an object. */
+/** The fields in the ETag of a zone's record: its writable part, as an object. */
 export const zoneRecordEtag = ({ description, entries, config }: NetworkZoneRecord): unknown => ({
   description,
   entries,
@@ -93,7 +93,7 @@ export class NetworkZonesService {
     });
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, change: (current: NetworkZone) => NetworkZonePut): Promise<void> {
     await this.store.transaction(async (tx) => {
       const zone = this.zone(tx, caller, name);
@@ -136,7 +136,7 @@ export class NetworkZonesService {
     });
   }
 
-  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async updateRecord(
     caller: Caller,
     zone: string,
@@ -185,7 +185,7 @@ const zoneEvent = (caller: Caller, action: string, project: string, name: string
 const recordEvent = (caller: Caller, action: string, zone: ZoneRecord, name: string): AnnouncedEvent =>
   networkEvent(caller, { action, path: ['network-zones', zone.name, 'records', name], project: zone.project });
 
-/** The contract tells a zone's project in lists only. */
+/** Incus shows a zone's project only in lists. */
 const renderZone = (caller: Caller, zone: ZoneRecord): NetworkZone => ({
   description: zone.description,
   config: visibleConfig(caller, { type: 'network_zone', project: zone.project, name: zone.name }, zone.config, isSecretZoneKey),
@@ -201,6 +201,6 @@ const renderRecord = (record: ZoneEntryRecord): NetworkZoneRecord => ({
   name: record.name,
 });
 
-/** A lifetime of 0 means the default and is not shown. */
+/** A TTL of 0 means the default and is not shown. */
 const renderEntry = ({ type, ttl, value }: NetworkZoneRecordEntry): NetworkZoneRecordEntry =>
   ttl === undefined || ttl === 0 ? { type, value } : { type, ttl, value };

@@ -9,7 +9,7 @@ beforeEach(async () => {
 afterEach(() => slice.dispose());
 
 describe('zones', () => {
-  test('live through creation, change and removal', async () => {
+  test('are created, changed and deleted', async () => {
     const config = { 'dns.nameservers': 'ns1, ns2', 'peers.a.key': 'secret', 'network.nat': '' };
     const reply = await slice.ask('POST', '/1.0/network-zones', { name: 'z.example', description: 'd', config });
     expect([reply.status, reply.location]).toEqual([201, '/1.0/network-zones/z.example']);
@@ -66,7 +66,7 @@ describe('zones', () => {
     expect(await slice.ok('GET', '/1.0/network-zones?all-projects=true')).toEqual(['/1.0/network-zones/one', '/1.0/network-zones/two']);
   });
 
-  test('a zone that a network publishes into stays', async () => {
+  test('a zone that a network uses cannot be deleted', async () => {
     await slice.ok('POST', '/1.0/network-zones', { name: 'z' });
     await slice.ok('POST', '/1.0/networks', { name: 'br0', config: { 'ipv4.address': 'none', 'ipv6.address': 'none' } });
     await slice.sql(
@@ -80,7 +80,7 @@ describe('zones', () => {
 describe('records', () => {
   beforeEach(() => slice.ok('POST', '/1.0/network-zones', { name: 'z' }));
 
-  test('live through creation, change and removal', async () => {
+  test('are created, changed and deleted', async () => {
     const entries = [
       { type: 'A', value: '1.2.3.4' },
       { type: 'TXT', ttl: 60, value: 'hello "x y"' },
@@ -174,7 +174,7 @@ describe('records', () => {
 });
 
 describe('integrations', () => {
-  test('live through creation, rename, change and removal', async () => {
+  test('are created, renamed, changed and deleted', async () => {
     expect((await slice.ask('POST', '/1.0/network-integrations', { name: 'i1', type: 'foo' })).error).toBe(
       'Invalid integration type "foo"',
     );

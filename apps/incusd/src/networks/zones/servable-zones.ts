@@ -9,7 +9,7 @@ import { keyOfName, labelsOf } from '../dns/dns-names.js';
 import { encodeValue, ownerName } from '../dns/dns-records.js';
 import { checkEntries } from './zone-checks.js';
 
-/** Refuses zones and records that no DNS server could serve. Stored values are not judged again while they are unchanged. */
+/** Refuses zones and records that no DNS server could serve. Stored values are not checked again while they are unchanged. */
 
 type Entries = readonly NetworkZoneRecordEntry[];
 
@@ -53,7 +53,7 @@ const typeOf = ({ type }: NetworkZoneRecordEntry): string => type.toUpperCase();
 /** The compressed name, type, class, TTL and length that precede each value in an answer. */
 const ENTRY_HEADER_BYTES = 12;
 
-/** @param all The entries of one name. */
+/** @param all All entries with the same name. */
 function conflictOf(type: string, all: Entries, isTop: boolean): string | undefined {
   const same = all.filter((entry) => typeOf(entry) === type);
   if (type === 'SOA') return 'the server generates the SOA record of a zone';

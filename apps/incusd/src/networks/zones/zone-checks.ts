@@ -10,7 +10,7 @@ type Config = Readonly<Record<string, string>>;
 /** Bytes in the longest name the DNS can carry. */
 const NAME_BYTES_MAX = 253;
 
-/** What neither a zone nor a name in it may be. Slashes inside are fine: classless reverse zones have them (RFC 2317). */
+/** Checks the name of a zone or a record. Slashes inside are allowed: classless reverse zones have them (RFC 2317). */
 export function checkZoneName(name: string): void {
   if (name === '') throw invalid('Name is required');
   if (name.startsWith('/')) throw invalid('Name cannot start with "/"');
@@ -26,7 +26,7 @@ export const isSecretZoneKey = (key: string): boolean => key.startsWith('peers.'
 
 export const ZONE_CHECKS: Readonly<Record<string, Check>> = { 'dns.nameservers': listOf(anything), 'network.nat': optional(isBool) };
 
-/** What each key of a zone does and what holds while it is not set. */
+/** The description and default of each key of a zone. */
 export const ZONE_TEXTS: KeyTexts = {
   'dns.nameservers': ['Names of the DNS servers that serve the zone, separated by commas.'],
   'network.nat': ['Includes addresses of networks with NAT.', '`true`'],
@@ -47,7 +47,7 @@ export function checkZoneConfig(config: Config): void {
   checkConfig(config, checks);
 }
 
-/** @throws Fault `invalid` naming the key: names in a zone have no options but the user's. */
+/** Records accept only `user.*` keys. @throws Fault `invalid` naming the key. */
 export const checkEntryConfig = (config: Config): void => checkConfig(config, new Map());
 
 function checkConfig(config: Config, checks: ReadonlyMap<string, Check>): void {
@@ -61,8 +61,9 @@ function checkConfig(config: Config, checks: ReadonlyMap<string, Check>): void {
 }
 
 /**
- * @param entries New ones. @param kept Those that were stored before and stay, which are not judged again.
- * @throws Fault `invalid` for entries the DNS could not serve.
+ * @param entries The new entries.
+ * @param kept Stored entries that stay. They are not checked again.
+ * @throws Fault `invalid` for entries that DNS cannot serve
  */
 export function checkEntries(entries: readonly NetworkZoneRecordEntry[], kept: readonly NetworkZoneRecordEntry[] = []): void {
   const idOf = (type: string, value: string): string => `${type.toUpperCase()}/${value}`;
@@ -81,14 +82,14 @@ export function checkEntries(entries: readonly NetworkZoneRecordEntry[], kept: r
   }
 }
 
-/** Types of the registry that can stand in a zone file. */
+/** The record types of IANA's registry that a zone file may hold. */
 const TYPES = new Set(
   `A AAAA AFSDB AMTRELAY APL AVC CAA CDNSKEY CDS CERT CNAME CSYNC DHCID DLV DNAME DNSKEY DS EID EUI48 EUI64 GID GPOS HINFO HIP HTTPS
    IPSECKEY ISDN KEY KX L32 L64 LOC LP MB MD MF MG MINFO MR MX NAPTR NID NIMLOC NINFO NS NSAPPTR NSEC NSEC3 NSEC3PARAM NXT
    OPENPGPKEY PTR PX RKEY RP RRSIG RT SIG SMIMEA SOA SPF SRV SSHFP SVCB TA TALINK TKEY TLSA TXT UID UINFO URI X25 ZONEMD`.split(/\s+/),
 );
 
-/** Types of which an empty value is one. */
+/** Record types whose value may be empty. */
 const MAY_BE_EMPTY = new Set(['APL', 'SPF', 'TXT']);
 
 type Field = readonly [name: string, isValid: (word: string) => boolean];
@@ -108,7 +109,7 @@ const isDomain = (word: string): boolean =>
       .split('.')
       .every((label) => label !== '' && label.length <= 63));
 
-/** The words of a type's value. Types not listed here have a grammar of their own, of which only the outline is checked. */
+/** The fields of each type's value. Other types have a grammar of their own, which is checked only roughly. */
 const FIELDS: ReadonlyMap<string, readonly Field[]> = new Map<string, readonly Field[]>([
   ['A', [['A', isIpOf(4)]]],
   ['AAAA', [['AAAA', isIpOf(6)]]],
@@ -134,11 +135,11 @@ const FIELDS: ReadonlyMap<string, readonly Field[]> = new Map<string, readonly F
   ],
 ]);
 
-/** @returns what is wrong, in the contract's words, with the place in the line it would be in a zone file. */
+/** @returns Incus' error message, with the position that the error would have in a zone file. */
 function entryError(type: string, value: string, text: string): string | undefined {
   const kind = type.toUpperCase();
   if (!TYPES.has(kind)) return `dns: unknown RR type: ${quote(type)} at line: 1:${text.length - value.length}`;
-  // A line break would start an entry nobody checked.
+  // A line break would start an unchecked entry.
   const control = oneLine(value);
   if (control !== undefined) return control;
   const words = value.split(/[ \t]+/).filter((word) => word !== '');

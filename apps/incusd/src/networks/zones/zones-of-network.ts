@@ -5,8 +5,7 @@ import { findZone } from '@incus/db/repositories/network-zones.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /**
- * Checks the zones a network publishes into: they exist, and each project has one forward zone at most, since that is where
- * its instances have their names.
+ * Checks that the zones of a network exist, and that each project has at most one forward zone, which holds the names of its instances.
  * @throws Fault `invalid`
  */
 export function requireZones(view: View, config: ConfigMap): void {

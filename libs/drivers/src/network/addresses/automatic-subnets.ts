@@ -5,7 +5,7 @@ import { pickSubnet, usedSubnets } from './subnet-picker.js';
 
 type Config = Readonly<Record<string, string>>;
 
-/** For a new network: a family that nothing is said of gets a subnet, and one that is picked gets NAT. */
+/** Sets the defaults of a new network: an unset address family becomes `auto`, and `auto` turns on NAT. */
 export async function withAddresses(config: Config): Promise<Config> {
   const filled: Record<string, string> = { ...config };
   filled['ipv4.address'] ||= 'auto';

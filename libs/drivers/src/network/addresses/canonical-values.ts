@@ -1,6 +1,6 @@
 /**
- * Numbers and addresses as other programs must get them. The API reads `022` as 22, `10.0.0.0/024` as a /24 and `::ffff:10.0.0.1`
- * as IPv4; nft, ip and OVN read the first two as octal or refuse them, and take the third for IPv6.
+ * Normalizes numbers and addresses for other programs. The API reads `022` as 22, `10.0.0.0/024` as a /24 and `::ffff:10.0.0.1` as IPv4;
+ * nft, ip and OVN read the first two as octal or refuse them, and read the third as IPv6.
  */
 
 import { formatCidr, formatIp, parseCidr, parseIp } from './ip-address.js';

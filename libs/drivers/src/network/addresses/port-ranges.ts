@@ -3,7 +3,7 @@ import { listItems, quote } from '@incus/api/values/go-text.js';
 import type { PortRange } from '@incus/api/values/port-range.js';
 import { isPort } from '@incus/api/values/value-checks.js';
 
-/** Ranges of a list such as `80,90-92`, in its order. @returns What is wrong with it, otherwise. */
+/** Parses a list such as `80,90-92`. @returns Its ranges in order, or an error message. */
 export function parsePorts(list: string | undefined): PortRange[] | string {
   const ranges: PortRange[] = [];
   for (const item of listItems(list)) {

@@ -4,7 +4,7 @@ import { ipShow } from '../../host/ip.js';
 import type { IpLink } from '../links/interface-state.js';
 import { formatCidr, networkOf, overlaps, parseCidr, parseIp, type IpFamily, type IpInterface } from './ip-address.js';
 
-/** After so many collisions the host's address plan is too full to guess in. */
+/** After this many collisions, the search for a free subnet gives up. */
 const ATTEMPTS_MAX = 100;
 
 interface IpRoute {
@@ -35,10 +35,10 @@ function candidate(family: IpFamily, random: (below: number) => number): string 
 /**
  * A random private network that overlaps none of `used`.
  *
- * The stock daemon also pings the candidate's first and last address, for networks behind the default route. We do not:
+ * Incus also pings the candidate's first and last address, for networks behind the default route. We do not:
  * it costs up to a second, and behind a gateway or proxy that answers for everything no network could be created.
  *
- * @throws Fault `internal` with the contract's text when no free one turns up.
+ * @throws Fault `internal` with Incus' message when no free one turns up.
  */
 export function pickSubnet(family: IpFamily, used: readonly IpInterface[], random: (below: number) => number = randomInt): string {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {

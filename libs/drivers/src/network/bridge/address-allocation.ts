@@ -9,11 +9,11 @@ import { parseLeaseFile } from './leases.js';
 import { parseRange, type IpRange } from '../config/network-rules.js';
 import { unlessMissing } from '../links/link-files.js';
 
-/** What is taken on a network, and by whom. */
+/** The addresses in use on a network, from the view of one NIC. */
 export interface Allocations {
   /** Reserved for this NIC already. */
   readonly own: IpAddress | undefined;
-  /** Held by this NIC's MAC address as a DHCP lease. Only IPv4 leases tell. */
+  /** Leased to this NIC's MAC address by DHCP. Only IPv4 leases have a MAC address. */
   readonly leased: IpAddress | undefined;
   /** Everything reserved or leased, by value. */
   readonly used: ReadonlySet<bigint>;
@@ -45,7 +45,7 @@ export function allocateAddress(settings: BridgeSettings, family: IpFamily, hwad
   for (const current of [taken.own, taken.leased]) if (current !== undefined && isValid(current, net, ranges)) return current;
   const gateway = net.gateway.address.value;
   const free = (value: bigint): boolean => value !== gateway && !taken.used.has(value);
-  // Without ranges of its own, DHCPv6 leaves it to the client, and that will take the address SLAAC gives it.
+  // Without DHCPv6 ranges, the client uses its SLAAC address.
   if (family === 6 && (!settings.dhcp6.stateful || ranges.length === 0)) {
     const own = eui64Address(net.subnet, hwaddr);
     if (own !== undefined && free(own.value)) return own;
@@ -73,20 +73,20 @@ export async function readAddresses(paths: Pick<DnsmasqPaths, 'hosts' | 'leases'
   return { reserved: new Map(reserved), leases: parseLeaseFile(await orNothing(readFile(paths.leases, 'utf8'), '')).leases };
 }
 
-/** What one file reserves: nothing where there is none. A network may have thousands, so nobody reads all of them for one. */
+/** Reads the reservation in one hosts file, which may be missing. A network can have thousands, so this reads no others. */
 export const readReservation = async (paths: Pick<DnsmasqPaths, 'hosts'>, fileName: string): Promise<ReturnType<typeof parseHostLine>> =>
   parseHostLine(await orNothing(readFile(`${paths.hosts}/${fileName}`, 'utf8'), ''));
 
 type Fixed = Readonly<Record<'ipv4' | 'ipv6', string | undefined>>;
 
-/** Whether two interfaces are to have one fixed address. */
+/** Whether two NICs have the same fixed address. */
 export const sharesAddress = (a: Fixed, b: Fixed): boolean =>
   (['ipv4', 'ipv6'] as const).some((field) => {
     const [one, other] = [parseIp(a[field] ?? ''), parseIp(b[field] ?? '')];
     return one !== undefined && other !== undefined && one.value === other.value;
   });
 
-/** Without the fixed addresses that are reserved for another hardware address: dnsmasq would give them to neither. */
+/** Drops a NIC's fixed addresses that are reserved for a different MAC address: dnsmasq would give them to neither NIC. */
 export function yielded(nic: NicReservation, { reserved }: NetworkAddresses): NicReservation {
   const others = [...reserved.values()].filter(({ hwaddr }) => hwaddr !== nic.hwaddr.toLowerCase());
   const kept = (field: 'ipv4' | 'ipv6'): string | undefined => {

@@ -13,7 +13,7 @@ export interface BlockedForwarding {
   readonly remedy: readonly string[];
 }
 
-/** Looks at the firewall of this host once for all bridges. @returns By network id, those that another program's rules cut off. */
+/** Reads the host's firewall once for all bridges. @returns The chains of other programs that block each network, by its ID. */
 export async function blockedForwarding(
   networks: readonly Pick<NetworkSpec, 'id' | 'name' | 'config'>[],
 ): Promise<ReadonlyMap<number, readonly BlockedForwarding[]>> {
@@ -37,7 +37,7 @@ export async function blockedForwarding(
 
 const sees = (table: string, family: 4 | 6): boolean => table === 'inet' || table === (family === 4 ? 'ip' : 'ip6');
 
-/** A connection of an instance to elsewhere, and its answer. */
+/** The first packet of an outgoing connection of an instance, and the reply. */
 function packetsOf(bridge: string, config: NetworkSpec['config'], uplinks: Readonly<Record<4 | 6, string>>): ForwardedPacket[] {
   const { ipv4, ipv6 } = bridgeSettings(bridge, config);
   return [ipv4, ipv6].flatMap((family): ForwardedPacket[] => {

@@ -35,7 +35,7 @@ test.each([
   { 'ipv4.nat.address': '192.0.2.7' },
 ])('%j is fine', (config) => expect(check(config)).not.toThrow());
 
-test('what a network has already is judged again only with another subnet', () => {
+test('stored addresses are checked again only when the subnet changes', () => {
   const bad = { 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.9' };
   const former = { ...BRIDGE, ...bad };
   expect(check({ ...bad, 'user.a': 'b' }, former)).not.toThrow();

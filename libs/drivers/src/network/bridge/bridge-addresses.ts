@@ -7,10 +7,9 @@ import { checkBgpPasswords } from '../config/bgp-peers.js';
 type Config = Readonly<Record<string, string>>;
 
 /**
- * Refuses addresses of a bridge that could not work on its subnet, and BGP passwords that are too long. Apart from the checks of single values, because a network that
- * has such addresses already still starts, and can be changed otherwise.
- *
- * @param former Its configuration so far, whose addresses are not judged again while its subnet stays.
+ * Refuses addresses of a bridge that cannot work on its subnet, and BGP passwords that are too long. This is separate from the checks of
+ * single values, so that a network with such stored addresses still starts and can be changed.
+ * @param former The stored configuration. Its addresses are not checked again unless the subnet changes.
  * @throws Fault `invalid` naming the key
  */
 export function checkBridgeAddresses(name: string, config: Config, former: Config = {}): void {

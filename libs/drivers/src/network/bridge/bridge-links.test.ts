@@ -17,7 +17,7 @@ const asWanted: ObservedBridge = {
 };
 
 describe('bridge commands', () => {
-  test('a new bridge gets everything, its MTU set by hand', () => {
+  test('a new bridge gets all its settings, with an explicit MTU', () => {
     expect(bridgeBatch('br0', settings, mac, undefined)).toEqual([
       'link set dev br0 mtu 1500',
       'link set dev br0 up',
@@ -28,11 +28,11 @@ describe('bridge commands', () => {
     ]);
   });
 
-  test('what is right already is left alone', () => {
+  test('a bridge that already matches needs no commands', () => {
     expect(bridgeBatch('br0', settings, mac, asWanted)).toEqual([]);
   });
 
-  test('new addresses come before old ones go', () => {
+  test('new addresses are added before old ones are deleted', () => {
     const observed = {
       ...asWanted,
       mtu: 1400,
@@ -53,7 +53,7 @@ describe('bridge commands', () => {
     ]);
   });
 
-  test('an IPv6 address goes before it comes with another prefix', () => {
+  test('an IPv6 address is deleted before it is added with a different prefix', () => {
     expect(bridgeBatch('br0', settings, mac, { ...asWanted, addresses: ['10.1.2.1/25', 'fd42::1/72'] })).toEqual([
       'addr del fd42::1/72 dev br0',
       'addr add 10.1.2.1/24 dev br0',
@@ -62,7 +62,7 @@ describe('bridge commands', () => {
     ]);
   });
 
-  test('reads what ip shows', () => {
+  test('the output of ip is parsed', () => {
     const link = {
       ifname: 'br0',
       flags: ['BROADCAST', 'UP'],

@@ -2,7 +2,7 @@ import type { BridgeSettings, FamilySettings } from '../config/bridge-settings.j
 import type { IpLink } from '../links/interface-state.js';
 import { formatCidr, formatIp, parseCidr, parseIp } from '../addresses/ip-address.js';
 
-/** What an existing bridge has of what we manage. */
+/** The current state of a bridge, as far as the daemon manages it. */
 export interface ObservedBridge {
   readonly mtu: number;
   readonly hwaddr: string;
@@ -13,7 +13,7 @@ export interface ObservedBridge {
   readonly routes: readonly string[];
 }
 
-/** A port of the bridge; its kind tells tunnels from the rest. */
+/** A port of the bridge. Its kind shows whether it is a tunnel. */
 export interface ObservedPort {
   readonly name: string;
   readonly kind: string;
@@ -80,7 +80,7 @@ export const wantedParts = (settings: BridgeSettings): BridgeParts => ({
  */
 export function bridgeBatch(name: string, settings: BridgeSettings, hwaddr: string, observed: ObservedBridge | undefined): string[] {
   const lines: string[] = [];
-  // Always on a new bridge, even to the default: a MTU once set by hand no longer follows that of the ports.
+  // A new bridge always gets its MTU set, even to the default: an explicit MTU no longer follows that of the ports.
   if (observed?.mtu !== settings.mtu) lines.push(`link set dev ${name} mtu ${settings.mtu}`);
   if (observed !== undefined && observed.hwaddr !== hwaddr) lines.push(`link set dev ${name} address ${hwaddr}`);
   if (observed?.up !== true) lines.push(`link set dev ${name} up`);
@@ -88,7 +88,7 @@ export function bridgeBatch(name: string, settings: BridgeSettings, hwaddr: stri
   const { addresses: wantedAddresses, routes: wantedRoutes } = wantedParts(settings);
   const addresses = observed?.addresses ?? [];
   const routes = observed?.routes ?? [];
-  // IPv6 has an address only once, whatever its prefix, and keeps the other routes without it.
+  // An interface can have an IPv6 address only once, whatever its prefix. Deleting it does not drop the other routes.
   const isInTheWay = (old: string): boolean =>
     old.includes(':') && !wantedAddresses.includes(old) && wantedAddresses.some((address) => ipOf(address) === ipOf(old));
   const gone = addresses.filter(isInTheWay);
@@ -101,7 +101,7 @@ export function bridgeBatch(name: string, settings: BridgeSettings, hwaddr: stri
   return lines;
 }
 
-/** Tunnels that are no longer wanted, or not as they are. There is no telling one VXLAN from another cheaply: all are rebuilt. */
+/** Commands that rebuild all tunnels of a bridge: comparing a VXLAN with its configuration would be expensive. */
 export function tunnelBatch(
   name: string,
   settings: BridgeSettings,

@@ -1,6 +1,6 @@
 import { readSysctl } from '../../host/sysctl.js';
 import type { IpFamily } from '../addresses/ip-address.js';
 
-/** Whether packets that only cross a bridge pass the host's firewall too, and so are forwarded as others are. */
+/** Whether bridged packets pass the host's firewall (br_netfilter), so that forwards apply to them too. */
 export const filtersBridges = async (family: IpFamily): Promise<boolean> =>
   (await readSysctl(`net/bridge/bridge-nf-call-ip${family === 4 ? '' : '6'}tables`)) === '1';

@@ -9,14 +9,14 @@ interface BridgeNote extends BridgeParts {
   readonly hwaddr: string;
 }
 
-/** The alias of a managed bridge. It goes with the interface. */
+/** The alias of a managed bridge. It disappears with the interface. */
 const MARK = 'incus-managed';
 
 /**
- * Tells a managed bridge and its addresses, routes and tunnels from the operator's.
+ * Distinguishes a managed bridge and its addresses, routes and tunnels from the operator's.
  *
- * The network's directory alone proves nothing: it outlives a reboot or an evacuation, after which the operator may create a bridge of
- * the same name. A directory without a note is from an earlier version; its bridge counts as managed, with everything on it.
+ * The network's directory alone proves nothing: it outlives a reboot or an evacuation, after which the operator may create a bridge of the
+ * same name. A directory without a note is from an earlier version; its bridge counts as managed, with everything on it.
  */
 export class BridgeOwnership {
   private readonly file: string;

@@ -6,7 +6,7 @@ const option = (key: string): string => `Invalid option for network "nbst1" opti
 
 const FAN = ' (removed together with Fan networking)';
 
-/** Texts as the stock daemon 6.0.4 answers them, but for what it does not know any more. */
+/** The messages of Incus 6.0.4, except for keys that it has removed. */
 const REFUSED: readonly (readonly [key: string, value: string, message: string])[] = [
   ['bridge.mode', 'standard', `${option('bridge.mode')}${FAN}`],
   ['fan.type', 'vxlan', `${option('fan.type')}${FAN}`],
@@ -60,7 +60,7 @@ describe('bridge configuration', () => {
     expect(() => checkBridgeConfig('nbst1', { [key]: text })).toThrow(expect.objectContaining({ kind: 'invalid', message }));
   });
 
-  test('what another program would read as more than one value is refused', () => {
+  test('a value that another program would read as several values is refused', () => {
     for (const key of ['dns.domain', 'dns.search', 'ipv4.dhcp.expiry', 'ipv6.dhcp.expiry']) {
       expect(() => checkBridgeConfig('nbst1', { [key]: 'a\nb' })).toThrow('Control characters are not allowed');
     }

@@ -15,7 +15,7 @@ const ACL_ACTIONS = ['allow', 'allow-stateless', 'drop', 'reject'] as const;
 
 const addressOrMode = (check: Check): Check => is.optional((value) => (value === 'none' || value === 'auto' ? undefined : check(value)));
 
-/** Every key of a bridge apart from those with a name of the user's in them. */
+/** The keys of a bridge, except those that contain a name of the user's choice. */
 export const BRIDGE_RULES: Readonly<Record<string, Check>> = {
   'bgp.ipv4.nexthop': is.optional(is.isIpv4),
   'bgp.ipv6.nexthop': is.optional(is.isIpv6),
@@ -77,7 +77,7 @@ export const TUNNEL_RULES: Readonly<Record<string, Check>> = {
   ttl: is.optional(is.isUint8),
 };
 
-/** Keys that are valid and ask for something this driver cannot do yet. Setting one must not look like a success. */
+/** Valid keys for features that this driver does not implement. Setting one must not look like a success. */
 const UNBUILT: readonly { readonly wants: (key: string, value: string) => boolean; readonly feature: string }[] = [
   {
     wants: (key, value) => key === 'bridge.driver' && value === 'openvswitch',
@@ -94,7 +94,7 @@ function ruleOf(network: string, key: string): Check | undefined {
   if (key.startsWith('tunnel.')) {
     if (parts.length !== 3) throw invalid(`Invalid network configuration key: ${key}`);
     const name = parts[1] ?? '';
-    // The tunnel's interface is called <network>-<name>, in 15 bytes.
+    // The tunnel's interface is named <network>-<name>, which must fit in 15 bytes.
     if (is.byteLength(network) + is.byteLength(name) > 14) {
       throw invalid(`Network name too long for tunnel interface: ${network}-${name}`);
     }
@@ -132,13 +132,10 @@ function checkOvnRanges(config: Config, family: 4 | 6): void {
   throw invalid(`The range specified in "${ovnKey}" (${quote(ovn.split(',')[index]?.trim() ?? '')}) cannot overlap with "${dhcpKey}"`);
 }
 
-/** A bridge is called as its interface. @throws Fault `invalid` with the contract's text. */
+/** A bridge's name is also the name of its interface. @throws Fault `invalid` with Incus' message. */
 export const checkNetworkName = (name: string): void => requireName(bridgeNetworkNameError, name);
 
-/**
- * Checks a whole configuration. A value that is valid for a feature not built here is refused as such.
- * @throws Fault `invalid` naming the key, or `not-implemented`.
- */
+/** Checks a whole configuration. @throws Fault `invalid` naming the key, or `not-implemented`. */
 export function checkBridgeConfig(network: string, config: Config): void {
   for (const [key, value] of Object.entries(config)) {
     const rule = ruleOf(network, key);
@@ -161,8 +158,8 @@ export function checkBridgeConfig(network: string, config: Config): void {
 }
 
 /**
- * Whether every member may give the bridge the same MAC address. Not when it only joins members to one segment:
- * external interfaces and no address of its own.
+ * Whether every member may give the bridge the same MAC address. It may not if the bridge has external interfaces and no address, because
+ * it then joins the members to one segment.
  */
 export function canShareMac(config: Config): boolean {
   const external = (config['bridge.external_interfaces'] ?? '') !== '';

@@ -10,36 +10,36 @@ const family = (version: 4 | 6): KeyTexts => {
     ],
     [key('dhcp')]: [`Gives instances ${ip} addresses by DHCP.`, '`true`'],
     [key('dhcp.expiry')]: ['Lifetime of a DHCP lease.', '`1h`'],
-    [key('dhcp.ranges')]: [`${ip} addresses that DHCP may give away, as \`FIRST-LAST\`, separated by commas.`, 'all'],
+    [key('dhcp.ranges')]: [`${ip} addresses that DHCP may lease, as \`FIRST-LAST\`, separated by commas.`, 'all'],
     [key('firewall')]: [`Adds the firewall rules that the network needs for ${ip}.`, '`true`'],
     [key('nat')]: [`Lets instances reach other networks with the ${ip} address of the host.`, 'false; true where the address was picked'],
     [key('nat.address')]: ['Address of the host that NAT uses.', 'that of the outgoing interface'],
     [key('nat.order')]: ['Whether the NAT rule comes `before` or `after` existing rules.', '`before`'],
-    [key('ovn.ranges')]: [`${ip} addresses that are kept for OVN networks, and which DHCP does not give away.`],
-    [key('routes')]: [`Further ${ip} networks that the host sends to the bridge.`],
-    [key('routing')]: [`Passes on ${ip} packets between the bridge and other networks.`, '`true`'],
+    [key('ovn.ranges')]: [`${ip} addresses that are reserved for OVN networks, and that DHCP does not lease.`],
+    [key('routes')]: [`Further ${ip} networks that the host routes to the bridge.`],
+    [key('routing')]: [`Routes ${ip} packets between the bridge and other networks.`, '`true`'],
   };
 };
 
-/** What each key of a bridge does and what holds while it is not set. Undefined: what it asks for is not built. */
+/** The description and default of each key of a bridge. Undefined for keys that are not implemented. */
 export const BRIDGE_TEXTS: KeyTexts = {
-  'bgp.ipv4.nexthop': ['Next hop for IPv4 that BGP neighbours are told.', 'this member'],
-  'bgp.ipv6.nexthop': ['Next hop for IPv6 that BGP neighbours are told.', 'this member'],
+  'bgp.ipv4.nexthop': ['Next hop that BGP announces for IPv4.', 'this member'],
+  'bgp.ipv6.nexthop': ['Next hop that BGP announces for IPv6.', 'this member'],
   'bridge.driver': undefined,
   'bridge.external_interfaces': [
-    'Interfaces of the host that are part of the bridge, separated by commas; `vlan5/eth0/5` makes VLAN 5 of eth0.',
+    'Interfaces of the host that are part of the bridge, separated by commas; `vlan5/eth0/5` creates VLAN 5 of eth0.',
   ],
   'bridge.hwaddr': ['MAC address of the bridge.', 'chosen by the server'],
   'bridge.multicast_snooping': ['Sends multicast only to instances that have joined its group.', '`true`'],
   'ipv6.ra': ['Sends router advertisements.', '`true`'],
-  'bridge.mtu': ['Largest packet, in bytes.', '1500, or 1400 with a tunnel'],
+  'bridge.mtu': ['MTU, in bytes.', '1500, or 1400 with a tunnel'],
   'dns.domain': ['Domain of the names of instances.', '`incus`'],
   'dns.mode': [
     '`managed`: instances are known by their names; `dynamic`: by the names that they report; `none`: no DNS names.',
     '`managed`',
   ],
   'dns.nameservers': ['DNS servers that DHCP announces.', 'the bridge'],
-  'dns.search': ['Domains that instances add to short names, separated by commas.', 'as `dns.domain`'],
+  'dns.search': ['DNS search domains for instances, separated by commas.', 'as `dns.domain`'],
   'dns.zone.forward': ['Network zones that list the addresses of instances by name, separated by commas.'],
   'dns.zone.reverse.ipv4': ['Network zone that lists the names of instances by IPv4 address.'],
   'dns.zone.reverse.ipv6': ['Network zone that lists the names of instances by IPv6 address.'],
@@ -49,7 +49,7 @@ export const BRIDGE_TEXTS: KeyTexts = {
   ...family(6),
   'ipv6.dhcp.stateful': ['Assigns addresses by DHCP; otherwise instances choose their own.', '`false`'],
   'raw.dnsmasq': ['Lines that are added to the configuration of dnsmasq.'],
-  'security.acls': ['Access lists that apply to all instances of the network, separated by commas.'],
+  'security.acls': ['ACLs that apply to all NICs on the network, separated by commas.'],
   'security.acls.default.egress.action': ['Action for outgoing traffic that matches no rule: `allow`, `drop` or `reject`.', '`reject`'],
   'security.acls.default.egress.logged': ['Logs outgoing traffic that matches no rule.', '`false`'],
   'security.acls.default.ingress.action': ['Action for incoming traffic that matches no rule: `allow`, `drop` or `reject`.', '`reject`'],
@@ -59,11 +59,11 @@ export const BRIDGE_TEXTS: KeyTexts = {
 /** `tunnel.NAME.*` */
 export const TUNNEL_TEXTS: KeyTexts = {
   group: ['Multicast address of a VXLAN without `remote`.', '`239.0.0.1`'],
-  id: ['Number of the VXLAN.', '`1`'],
+  id: ['ID of the VXLAN (VNI).', '`1`'],
   interface: ['Interface of the host for multicast.', 'that of the default route'],
-  local: ['Address of this end.'],
+  local: ['Local address of the tunnel.'],
   port: ['UDP port of the VXLAN.', 'that of the kernel'],
   protocol: ['`vxlan` or `gre`.'],
-  remote: ['Address of the other end.'],
-  ttl: ['Number of routers that multicast may pass.', '`1`'],
+  remote: ['Remote address of the tunnel.'],
+  ttl: ['TTL of multicast packets.', '`1`'],
 };

@@ -34,32 +34,32 @@ import { networkClearRuleset, rulesetOf } from '../firewall/nft-network.js';
 type Config = Readonly<Record<string, string>>;
 
 export interface BridgeDriverOptions {
-  /** The daemon's folder. dnsmasq's own user must be able to pass through it (mode 0711). */
+  /** The daemon's state directory. dnsmasq's user must be able to traverse it (mode 0711). */
   readonly varDir: string;
   /** Where dnsmasq's output goes. Default: `logs` below `varDir`. */
   readonly logDir?: string;
   /** The cluster certificate's fingerprint: bridges get MAC addresses that are stable and differ between clusters. */
   readonly macSeed: () => string;
-  /** Of such addresses, by the network's id. */
+  /** The `network.hwaddr_pattern` that applies to a network, by its ID. */
   readonly macPattern?: (network: number) => string | undefined;
   /** This member's id, for bridges whose MAC address must differ between members. */
   readonly memberId: () => number;
   /** Let dnsmasq log every lease. */
   readonly verbose?: boolean;
-  /** Told what is wrong but does not stop the network. */
+  /** Reports a problem that does not stop the network. */
   readonly warn?: (message: string) => void;
 }
 
-/** Of a server that is in no cluster, and of the first member. */
+/** The ID of a single server, and of the first member of a cluster. */
 const FIRST_MEMBER_ID = 1;
 
 /**
  * Managed Linux bridges with dnsmasq and nftables.
  *
- * 1. Work on one network never overlaps itself.
- * 2. The network's folder exists before anything else of it does, and goes last. So an interface of the right name
- *    without a folder is somebody else's, and is left alone. {@link BridgeOwnership} decides the other cases.
- * 3. Nothing is kept in memory between calls: what is there is read from the host.
+ * 1. Operations on one network never overlap.
+ * 2. The network's directory is created first and removed last. So an interface with the network's name but without a directory is not
+ *    ours, and is left alone. {@link BridgeOwnership} decides the other cases.
+ * 3. Nothing is kept in memory between calls: the state is read from the host.
  */
 export class BridgeDriver implements NetworkDriver {
   readonly type = 'bridge';
@@ -134,8 +134,8 @@ export class BridgeDriver implements NetworkDriver {
         if (await exists(`/sys/class/net/${newName}`)) throw alreadyExists(newName);
         await this.stopNow(name);
         await rm(this.paths(name).log, { force: true });
-        // Of a rename that was interrupted, the second run finds only the new folder.
-        if (await exists(this.folder(name))) await rename(this.folder(name), this.folder(newName));
+        // When an interrupted rename is repeated, only the new directory exists.
+        if (await exists(this.directory(name))) await rename(this.directory(name), this.directory(newName));
       }),
     );
   }
@@ -148,7 +148,7 @@ export class BridgeDriver implements NetworkDriver {
       const there = isFixed ? await readAddresses(this.paths(network.name)) : undefined;
       const own = there !== undefined && nic.yields === true ? yielded(nic, there) : nic;
       const [pinned = own] = await this.pin(network.name, settings, [own]);
-      // Who is started or changed takes the address from a copy that does not run.
+      // An instance that is started or changed takes its fixed address from a stopped copy.
       for (const [fileName, host] of there?.reserved ?? []) {
         const isOther = host.hwaddr !== undefined && host.hwaddr !== nic.hwaddr.toLowerCase();
         if (isOther && nic.yields !== true && sharesAddress(host, pinned)) this.dnsmasq(network.name).setHost(fileName, undefined);
@@ -186,15 +186,15 @@ export class BridgeDriver implements NetworkDriver {
     return interfaceState(name);
   }
 
-  /** @returns whether the network is new to this host. @throws Fault when the interface is somebody else's. */
+  /** @returns Whether the network is new to this host. @throws Fault if an interface with its name exists and is not ours */
   private async claim(name: string, hwaddr: string): Promise<boolean> {
-    const folder = this.folder(name);
-    const known = await exists(folder);
+    const directory = this.directory(name);
+    const known = await exists(directory);
     const taken = await exists(`/sys/class/net/${name}`);
     if (taken && !(await this.ownership(name).ownsLink(hwaddr))) throw alreadyExists(name);
-    await mkdir(folder, { recursive: true });
-    // Also one that was made under another umask: dnsmasq's own user has to get through.
-    await chmod(folder, 0o711);
+    await mkdir(directory, { recursive: true });
+    // The directory may have been created under a stricter umask, and dnsmasq's user has to traverse it.
+    await chmod(directory, 0o711);
     await mkdir(this.logDir(), { recursive: true, mode: 0o700 });
     return !known;
   }
@@ -207,7 +207,7 @@ export class BridgeDriver implements NetworkDriver {
     const [ownership, wanted] = [this.ownership(name), wantedParts(settings)];
     await ownership.markLink();
     await this.setInterfaceSysctls(name, settings);
-    // Looked at only now: turning IPv6 off takes its addresses along.
+    // The addresses are read only now, because disabling IPv6 removes its addresses.
     const present = isNew ? undefined : await this.observe(name);
     const observed = present && (await ownership.ownPart(present, wanted));
     const former = observed && { ...observed.bridge, tunnels: observed.ports.map((port) => port.name) };
@@ -217,18 +217,18 @@ export class BridgeDriver implements NetworkDriver {
     await Promise.all([ipBatch(links), applyNft(rulesetOf(network)), this.enableForwarding(settings)]);
     await addLinks(tunnels);
     await ownership.record(hwaddr, wanted);
-    await convergeExternal(name, settings.externalInterfaces, `${this.folder(name)}/external.json`, this.warn);
+    await convergeExternal(name, settings.externalInterfaces, `${this.directory(name)}/external.json`, this.warn);
     await this.letBack(network, settings);
     await this.convergeDnsmasq(name, settings, reservations, isNew);
   }
 
-  /** Where bridged packets are forwarded by the firewall, an instance that calls itself by a forwarded address answers itself. */
+  /** With bridge netfilter, turns on hairpin mode for the ports, so that an instance can reach itself through a forward. */
   private async letBack({ name, forwards = [] }: NetworkSpec, { externalInterfaces }: BridgeSettings): Promise<void> {
     if (forwards.length === 0 || !((await filtersBridges(4)) || (await filtersBridges(6)))) return;
     const others = new Set(externalInterfaces.map((external) => external.name));
     for (const port of await readdir(`/sys/class/net/${name}/brif`)) {
       if (others.has(port) || port.startsWith(`${name}-`)) continue;
-      // One that has just gone with its instance needs nothing.
+      // The port may just have been removed with its instance.
       await writeFile(`/sys/class/net/${name}/brif/${port}/hairpin_mode`, '1').catch((error: NodeJS.ErrnoException) => {
         if (error.code !== 'ENOENT') throw error;
       });
@@ -244,7 +244,7 @@ export class BridgeDriver implements NetworkDriver {
   private async setInterfaceSysctls(name: string, settings: BridgeSettings): Promise<void> {
     // Without it the kernel drops a new address of the same subnet together with the old one.
     await setSysctl(`net/ipv4/conf/${name}/promote_secondaries`, '1');
-    // Instances hear of another MAC address at once, as when the server joins a cluster; else they miss the gateway for half a minute.
+    // Instances must learn of a new MAC address at once, as after a join. Otherwise they lose the gateway for half a minute.
     await setSysctl(`net/ipv4/conf/${name}/arp_notify`, '1');
     const snooping = `/sys/class/net/${name}/bridge/multicast_snooping`;
     // Kernels without the file never snoop.
@@ -256,7 +256,7 @@ export class BridgeDriver implements NetworkDriver {
     }
     await ignoreRouters(name);
     if (settings.ipv6 === undefined) {
-      // Else the host could be reached by a link-local address anybody can guess, or take one from a guest's router.
+      // Otherwise guests could reach the host at a predictable link-local address, or give it one by a router advertisement.
       await setSysctl(`${v6}/disable_ipv6`, '1');
     } else {
       await setSysctl(`${v6}/disable_ipv6`, '0');
@@ -265,7 +265,7 @@ export class BridgeDriver implements NetworkDriver {
       await setSysctl(`${v6}/ndisc_notify`, '1');
     }
     const filtering = `/sys/class/net/${name}/bridge/vlan_filtering`;
-    // Kernels without VLAN filtering do not have the file; only NICs with VLANs miss it, and say so themselves.
+    // Kernels without VLAN filtering lack the file. Only NICs with VLANs need it, and they report that themselves.
     if (await exists(filtering)) {
       await writeFile(filtering, '1').catch((error: unknown) => {
         this.warn(`Failed enabling VLAN filtering on ${name}: ${messageOf(error)}`);
@@ -276,7 +276,7 @@ export class BridgeDriver implements NetworkDriver {
   private async enableForwarding({ ipv4, ipv6 }: BridgeSettings): Promise<void> {
     if (ipv4?.routing === true) await enableForwarding4();
     if (ipv6?.routing !== true) return;
-    // The pass over all interfaces is for what came before us; later ones inherit the default.
+    // Existing interfaces need the setting once. Later ones inherit the default.
     if (this.forwarding6Done && (await readSysctl('net/ipv6/conf/all/forwarding')) === '1') return;
     await enableForwarding6();
     this.forwarding6Done = true;
@@ -294,7 +294,7 @@ export class BridgeDriver implements NetworkDriver {
     await dnsmasq.converge({ args, raw: settings.rawDnsmasq, hosts: hostFiles(pinned, settings.dns.mode), restart });
   }
 
-  /** Fills in the addresses of NICs that are pinned to one. The files are read only when there are such. */
+  /** Picks addresses for the NICs that are pinned to one. The hosts files are read only if there are such NICs. */
   private async pin(name: string, settings: BridgeSettings, nics: readonly NicReservation[]): Promise<NicReservation[]> {
     if (!nics.some((nic) => (nic.pin ?? []).length > 0)) return [...nics];
     const there = await readAddresses(this.paths(name));
@@ -315,7 +315,7 @@ export class BridgeDriver implements NetworkDriver {
 
   private async stopNow(name: string): Promise<void> {
     // Firewall chains of this name would belong to another daemon on the host.
-    if (!(await exists(this.folder(name)))) return;
+    if (!(await exists(this.directory(name)))) return;
     const ownership = this.ownership(name);
     const link = await ownership.ownsLink();
     const removeLink = async (): Promise<void> => {
@@ -325,18 +325,18 @@ export class BridgeDriver implements NetworkDriver {
       const own = observed && (await ownership.ownPart(observed));
       await ipBatch([...tunnelRemoval(name, own?.ports ?? []), `link del dev ${name}`]);
     };
-    // The kernel takes tens of milliseconds to let go of an interface; the rest is done meanwhile.
+    // The kernel takes tens of milliseconds to delete an interface, so the other steps run in parallel.
     const outcomes = await Promise.allSettled([removeLink(), this.dnsmasq(name).stop(), applyNft(networkClearRuleset(name))]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
   private async removeNow(name: string): Promise<void> {
-    const folder = this.folder(name);
+    const directory = this.directory(name);
     await this.stopNow(name);
     this.servers.delete(name);
-    await removeExternal(name, `${folder}/external.json`);
+    await removeExternal(name, `${directory}/external.json`);
     await rm(this.paths(name).log, { force: true });
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 
   private async stableMac({ id, name, config }: NetworkSpec): Promise<string> {
@@ -348,18 +348,18 @@ export class BridgeDriver implements NetworkDriver {
   private readonly warn = (message: string): void => this.options.warn?.(message);
 
   /**
-   * Earlier versions gave bridges that need an address of their own the one of the first member, on every member. Such a bridge has
-   * no such file and keeps its address.
+   * Marks a bridge whose MAC address is specific to this member. Earlier versions used the first member's address on every member; such a
+   * bridge lacks the file and keeps its address.
    */
   private ownMacMark(name: string): string {
-    return `${this.folder(name)}/own-mac`;
+    return `${this.directory(name)}/own-mac`;
   }
 
   private ownership(name: string): BridgeOwnership {
-    return new BridgeOwnership(name, this.folder(name));
+    return new BridgeOwnership(name, this.directory(name));
   }
 
-  private folder(name: string): string {
+  private directory(name: string): string {
     return `${this.options.varDir}/networks/${name}`;
   }
 
@@ -368,7 +368,7 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   private paths(name: string): DnsmasqPaths {
-    const file = (suffix: string): string => `${this.folder(name)}/dnsmasq.${suffix}`;
+    const file = (suffix: string): string => `${this.directory(name)}/dnsmasq.${suffix}`;
     return {
       leases: file('leases'),
       hosts: file('hosts'),
@@ -385,7 +385,7 @@ export class BridgeDriver implements NetworkDriver {
     return known;
   }
 
-  /** Runs work on a network after all earlier work on it, however that ended. */
+  /** Runs work on a network after all earlier work on it has succeeded or failed. */
   private async alone<T>(name: string, work: () => Promise<T>): Promise<T> {
     const before = this.busy.get(name) ?? Promise.resolve();
     const mine = before.then(work, work);
@@ -404,7 +404,7 @@ function readLeaseFile(paths: DnsmasqPaths): string {
   return existsSync(paths.leases) ? readFileSync(paths.leases, 'utf8') : '';
 }
 
-/** The account dnsmasq drops to, as the stock daemon picks it. */
+/** The account dnsmasq drops to, as Incus picks it. */
 async function unprivilegedUser(): Promise<DnsmasqUser> {
   const [passwd, group] = await Promise.all(['/etc/passwd', '/etc/group'].map((path) => unlessMissing(readFile(path, 'utf8'))));
   const first = (file: string | undefined, names: readonly string[]): string | undefined =>

@@ -14,7 +14,7 @@ const random = (size: number): Uint8Array => new Uint8Array(size).fill(7);
 const hex = (data: Uint8Array): string => Buffer.from(data).toString('hex');
 
 describe('ending leases', () => {
-  test('IPv4 by MAC, IPv6 by name, nobody else’s', () => {
+  test('releases IPv4 leases by MAC address and IPv6 leases by name, and no others', () => {
     const packets = releasePackets(file, { hwaddr: mac.toUpperCase(), hostname: 'c1' }, servers, random);
     expect(packets.map((packet) => packet.port)).toEqual([67, 547]);
     const [v4 = '', v6 = ''] = packets.map((packet) => hex(packet.data));
@@ -28,7 +28,7 @@ describe('ending leases', () => {
     );
   });
 
-  test('nothing to say without a server address, a MAC or a name', () => {
+  test('sends nothing without a server address, a MAC address or a name', () => {
     expect(releasePackets(file, { hwaddr: mac, hostname: 'c1' }, { ipv4: undefined, ipv6: undefined }, random)).toEqual([]);
     expect(releasePackets(file, { hwaddr: undefined, hostname: undefined }, servers, random)).toEqual([]);
   });

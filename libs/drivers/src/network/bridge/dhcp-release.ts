@@ -14,7 +14,7 @@ const addressBytes = ({ family, value }: IpAddress): Buffer => Buffer.from(value
 
 const pairs = (text: string): Buffer => Buffer.from(text.replaceAll(':', ''), 'hex');
 
-/** DHCPRELEASE (RFC 2131, 4.4.4) in a client's name. dnsmasq looks at `ciaddr`, `chaddr` and the server identifier. */
+/** Builds a DHCPRELEASE (RFC 2131, 4.4.4) on behalf of a client. dnsmasq checks `ciaddr`, `chaddr` and the server identifier. */
 export function release4(client: IpAddress, hwaddr: string, server: IpAddress, transaction: Uint8Array): ReleasePacket {
   const header = Buffer.alloc(236);
   header.set([1, 1, 6, 0], 0); // BOOTREQUEST, Ethernet, 6 bytes, no hops
@@ -38,9 +38,9 @@ function option6(code: number, value: Uint8Array): Buffer {
   return Buffer.concat([head, value]);
 }
 
-/** DHCPv6 Release (RFC 8415, 18.2.7) in a client's name. */
+/** Builds a DHCPv6 Release (RFC 8415, 18.2.7) on behalf of a client. */
 export function release6(lease: Lease6, server: IpAddress, serverDuid: string, transaction: Uint8Array): ReleasePacket {
-  // IAID, T1 and T2 of nothing, then the address with no lifetime left.
+  // The IAID, zero for T1 and T2, then the address with a lifetime of zero.
   const identity = Buffer.alloc(12);
   identity.writeUInt32BE(lease.iaid, 0);
   const address = option6(5, Buffer.concat([addressBytes(lease.address), Buffer.alloc(8)]));
@@ -85,7 +85,7 @@ export function releasePackets(
   });
 }
 
-/** Sends the packets; whether dnsmasq heeds them shows in its lease file. @throws what the socket reports. */
+/** Sends the release packets. Only dnsmasq's lease file shows whether they worked. @throws Error of the socket */
 export async function releaseLeases(leaseFile: string, holder: LeaseHolder, servers: DhcpServers): Promise<void> {
   for (const packet of releasePackets(leaseFile, holder, servers, randomBytes)) {
     const socket = createSocket(packet.to.family === 4 ? 'udp4' : 'udp6');

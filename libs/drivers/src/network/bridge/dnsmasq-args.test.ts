@@ -8,12 +8,12 @@ const head =
   '--keep-in-foreground --strict-order --bind-interfaces --except-interface=lo --pid-file= --no-ping --interface=br0 --dhcp-rapid-commit --no-negcache --quiet-dhcp --quiet-dhcp6 --quiet-ra';
 const dhcp = '--dhcp-no-override --dhcp-authoritative --dhcp-leasefile=L --dhcp-hostsfile=H';
 const dns = '-s incus --interface-name _gateway.incus,br0 -S /incus/';
-/** The stock daemon's guests get the loopback names of their host. */
+/** With Incus, guests get the loopback names of their host. */
 const tail = '--no-hosts --addn-hosts=N --conf-file=R -u nobody -g incus';
 const v4 = { 'ipv4.address': '10.91.17.1/24' };
 const v6 = { 'ipv6.address': 'fd42:91:17:1::1/64' };
 
-/** Command lines the stock daemon 6.0.4 was seen to run. */
+/** Command lines Incus 6.0.4 was seen to run. */
 const LINES: readonly (readonly [name: string, config: Record<string, string>, line: string])[] = [
   [
     'defaults',
@@ -55,7 +55,7 @@ describe('dnsmasq arguments', () => {
   });
 
   test('two IPv6 name servers are two addresses', () => {
-    // The stock daemon puts both into one pair of brackets, which dnsmasq refuses.
+    // Incus puts both into one pair of brackets, which dnsmasq refuses.
     const args = dnsmasqArgs('br0', bridgeSettings('br0', { ...v6, 'dns.nameservers': 'fd00::1,fd00::2' }), paths, as);
     expect(args).toContain('--dhcp-option-force=option6:dns-server,[fd00::1],[fd00::2]');
   });

@@ -3,11 +3,11 @@ import { gatewayText, MTU_DEFAULT, type BridgeSettings } from '../config/bridge-
 
 export interface DnsmasqPaths {
   readonly leases: string;
-  /** Folder with one file per NIC. */
+  /** Directory with one file per NIC. */
   readonly hosts: string;
   /** Holds `raw.dnsmasq`; naming it also keeps dnsmasq from reading the host's own configuration. */
   readonly raw: string;
-  /** Names of the host's own `/etc/hosts` that mean something to others. */
+  /** A file with the entries of the host's `/etc/hosts` that are served to guests. */
   readonly names: string;
   readonly pid: string;
   readonly log: string;
@@ -68,7 +68,7 @@ function ipv6Args(name: string, settings: BridgeSettings, paths: DnsmasqPaths): 
 }
 
 /**
- * Arguments of the network's dnsmasq, in the order of the stock daemon (tools of operators match on them).
+ * Arguments of the network's dnsmasq, in the order of Incus (tools of operators match on them).
  *
  * No ping before offering an address: it delays the lease by seconds. No pid file of its own: we write one that also
  * holds the arguments.

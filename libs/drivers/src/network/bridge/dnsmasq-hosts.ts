@@ -6,7 +6,7 @@ import { formatIp, MAC, parseIp } from '../addresses/ip-address.js';
 /** A device name may hold slashes; `-` is doubled so that two names never share a file. */
 const encodeDevice = (device: string): string => device.replaceAll('-', '--').replaceAll('/', '-');
 
-/** @throws Fault `invalid` for a name that would leave the folder. */
+/** @throws Fault `invalid` for a name that would leave the directory. */
 export function hostFileName({ instanceKey, device }: Pick<NicReservation, 'instanceKey' | 'device'>): string {
   if (!/^[-_a-zA-Z0-9]+$/.test(instanceKey)) throw invalid(`Invalid instance name ${JSON.stringify(instanceKey)}`);
   // eslint-disable-next-line no-control-regex -- control characters are exactly what this looks for
@@ -14,7 +14,7 @@ export function hostFileName({ instanceKey, device }: Pick<NicReservation, 'inst
   return `${instanceKey}.${encodeDevice(device)}`;
 }
 
-/** What dnsmasq takes for a lease time, or for a client to ignore. With a dot at its end it is a name like others. */
+/** Names that dnsmasq would read as a lease time or as `ignore`. A trailing dot makes them ordinary names. */
 const KEYWORD = /^(ignore|infinite|[0-9]+[wdhms]?)$/i;
 
 /**
@@ -39,7 +39,7 @@ export function hostLine(nic: NicReservation, mode: DnsMode): string | undefined
 }
 
 /**
- * The files of the hosts folder, by name. Of two instances with the same static addresses (a copy) the first keeps
+ * The files of the hosts directory, by name. Of two instances with the same static addresses (a copy) the first keeps
  * them: dnsmasq refuses a file set with duplicates.
  */
 export function hostFiles(nics: readonly NicReservation[], mode: DnsMode): Map<string, string> {
@@ -57,7 +57,7 @@ export function hostFiles(nics: readonly NicReservation[], mode: DnsMode): Map<s
   return files;
 }
 
-/** What a hosts file reserves. Unknown parts are ignored, as dnsmasq allows more than we write. */
+/** Parses a hosts file. Unknown fields are ignored, because dnsmasq allows more than the daemon writes. */
 export function parseHostLine(text: string): {
   hwaddr: string | undefined;
   ipv4: string | undefined;

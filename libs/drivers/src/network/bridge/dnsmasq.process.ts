@@ -8,13 +8,12 @@ import { servedNames } from './dnsmasq-hosts.js';
 
 const PROGRAM = 'dnsmasq';
 const HOST_NAMES = '/etc/hosts';
-/** The stock daemon's patience with a dnsmasq that may fail at start. Usually it is ready in a few milliseconds. */
+/** How long to wait for dnsmasq to fail at its start, as in Incus. Usually it is ready in a few milliseconds. */
 const READY_MS_MAX = 500;
 const STOP_MS_MAX = 2000;
 const POLL_MS = 4;
 /**
- * dnsmasq reads every file again when told that one changed, milliseconds for a thousand of them. So it is told at once, but
- * no more often than this.
+ * The shortest time between two SIGHUPs. Each one makes dnsmasq reread all hosts files, which takes milliseconds for a thousand of them.
  */
 const HOSTS_PAUSE_MS = 100;
 
@@ -22,41 +21,40 @@ export interface DnsmasqWanted {
   readonly args: readonly string[];
   /** Content of `raw.dnsmasq`. */
   readonly raw: string;
-  /** Files of the hosts folder by name. */
+  /** Files of the hosts directory by name. */
   readonly hosts: ReadonlyMap<string, string>;
-  /** The interface is new: a process bound to the old one hears nothing. */
+  /** The interface is new, and a process that is bound to the old one receives nothing. */
   readonly restart: boolean;
 }
 
 /**
- * The dnsmasq of one network. It outlives the daemon on purpose (guests keep their DNS and DHCP while it restarts),
- * so it is known by its pid file only:
+ * The dnsmasq of one network. It outlives the daemon, so that guests keep DNS and DHCP during a restart. Only its pid file identifies it:
  *
- * 1. The pid file is believed only if the start time and the arguments of the process agree with it.
- * 2. The pid file goes before a successor is started and comes back after. So when it is missing although dnsmasq was
- *    started here before (its configuration file is there), a crash may have left one unrecorded: it is looked for by
- *    that file, which no other network shares. A crash at any point leaves no second dnsmasq.
- * 3. Changed hosts files need a SIGHUP, anything else a restart. The first one after a start of the daemon is sent in any
- *    case: the last one of the daemon before may have been due still.
+ * 1. The pid file is trusted only if the start time and the arguments of the process match it.
+ * 2. The pid file is deleted before a successor starts, and written afterwards. If it is missing but the configuration file exists, a crash
+ *    may have left an unrecorded process. That process is found by its configuration file, which no other network shares. So no crash
+ *    leaves a second dnsmasq.
+ * 3. Changed hosts files need a SIGHUP, any other change a restart. The first SIGHUP after the daemon starts is always sent, because the
+ *    previous daemon may have stopped with one pending.
  *
- * Files are read and written synchronously: they are small and few, each call takes microseconds, and every instance that
- * is created or deleted waits for some ten of them. Through the thread pool they would cost it a millisecond.
+ * Files are read and written synchronously: they are small, each call takes microseconds, and creating or deleting an instance waits for
+ * about ten of them. The thread pool would add a millisecond.
  */
 export class DnsmasqProcess {
-  /** When dnsmasq was told last, on the clock of `performance.now()`; undefined: not by us. */
+  /** When this daemon last sent a SIGHUP, by `performance.now()`. Undefined before the first one. */
   private toldMs: number | undefined;
   private due: NodeJS.Timeout | undefined;
 
-  /** @param warn Told what went wrong when nobody waits for it. */
+  /** @param warn Called when background work fails. */
   constructor(
     private readonly paths: DnsmasqPaths,
     private readonly warn: (message: string) => void,
   ) {}
 
-  /** Makes it run as wanted. @throws Fault `internal` with what dnsmasq said when it does not stay up. */
+  /** Starts, restarts or reloads dnsmasq as needed. @throws Fault `internal` with dnsmasq's output if it exits */
   async converge(wanted: DnsmasqWanted): Promise<void> {
     const running = this.find();
-    this.makeHostsFolder();
+    this.makeHostsDirectory();
     const rawText = `${wanted.raw}\n`;
     const rawChanged = readText(this.paths.raw) !== rawText;
     if (rawChanged) replaceFile(this.paths.raw, rawText);
@@ -68,7 +66,7 @@ export class DnsmasqProcess {
       if (running !== undefined) await this.end(running);
       return this.start(wanted.args);
     }
-    // One that an older daemon started may be in our service still.
+    // A process that an older daemon started may still be in the daemon's systemd service.
     if (this.toldMs === undefined) leaveService(running.pid);
     if (hostsChanged || namesChanged || this.toldMs === undefined) this.tell();
     // An adopted process gets its pid file back.
@@ -76,8 +74,8 @@ export class DnsmasqProcess {
   }
 
   /**
-   * Replaces one NIC's hosts file, or removes it, and lets dnsmasq know: soon, or at once when the file was right already,
-   * for then somebody is about to rely on it.
+   * Replaces or removes one NIC's hosts file, and reloads dnsmasq soon. If the file is unchanged, a pending reload happens at once, because
+   * the caller is about to rely on it.
    */
   setHost(fileName: string, line: string | undefined): void {
     const path = `${this.paths.hosts}/${fileName}`;
@@ -88,7 +86,7 @@ export class DnsmasqProcess {
     if (line === undefined) {
       rmSync(path, { force: true });
     } else {
-      this.makeHostsFolder();
+      this.makeHostsDirectory();
       replaceFile(path, line);
     }
     this.tellSoon();
@@ -104,7 +102,7 @@ export class DnsmasqProcess {
     try {
       this.tell();
     } catch (error) {
-      this.warn(`Failed to tell dnsmasq of changed hosts: ${messageOf(error)}`);
+      this.warn(`Failed to make dnsmasq reload its hosts files: ${messageOf(error)}`);
     }
   }
 
@@ -117,7 +115,7 @@ export class DnsmasqProcess {
     if (running !== undefined) signalProcess(running, 'SIGHUP');
   }
 
-  /** Ends it and forgets the pid file. Leases and hosts stay. Safe to repeat. */
+  /** Stops dnsmasq and deletes the pid file. Leases and hosts files stay. Safe to repeat. */
   async stop(): Promise<void> {
     clearTimeout(this.due);
     this.due = undefined;
@@ -189,7 +187,7 @@ export class DnsmasqProcess {
     if (readText(this.paths.pid) !== text) replaceFile(this.paths.pid, text);
   }
 
-  /** dnsmasq reads them whenever it is told of changed hosts. */
+  /** Writes the names from the host's `/etc/hosts`. dnsmasq rereads them on every SIGHUP. */
   private writeNames(): boolean {
     const names = servedNames(readText(HOST_NAMES) ?? '');
     if (readText(this.paths.names) === names) return false;
@@ -213,7 +211,7 @@ export class DnsmasqProcess {
     return changed;
   }
 
-  private makeHostsFolder(): void {
+  private makeHostsDirectory(): void {
     mkdirSync(this.paths.hosts, { recursive: true });
     if (!isForAll(this.paths.hosts)) chmodSync(this.paths.hosts, 0o755);
   }
@@ -232,10 +230,10 @@ function readText(path: string): string | undefined {
   }
 }
 
-/** Whether dnsmasq's own user may read it. What was made under a strict umask is not. */
+/** Whether dnsmasq's user may read a file. One that was created under a strict umask is unreadable. */
 const isForAll = (path: string): boolean => (statSync(path).mode & 0o004) !== 0;
 
-/** Readable by dnsmasq's own user, and never half-written. dnsmasq skips names that begin with a dot. */
+/** Replaces a file atomically, readable by dnsmasq's user. dnsmasq skips the temporary file, whose name begins with a dot. */
 function replaceFile(path: string, text: string): void {
   const slash = path.lastIndexOf('/');
   const temporary = `${path.slice(0, slash)}/.${path.slice(slash + 1)}.new`;
@@ -243,14 +241,14 @@ function replaceFile(path: string, text: string): void {
   renameSync(temporary, path);
 }
 
-/** YAML with the fields of the stock daemon's file (scripts read `pid:`), and the start time. */
+/** YAML with the fields of Incus' file (scripts read `pid:`), and the start time. */
 export function pidFile({ pid, startTicks, args }: ProcessIdentity & { readonly args: readonly string[] }): string {
   const lines = [`name: ${PROGRAM}`, `args: [${args.map((word) => JSON.stringify(word)).join(', ')}]`, 'apparmor: ""', 'cwd: ""'];
   lines.push(`pid: ${pid}`, 'uid: 0', 'gid: 0', 'set_groups: false', 'sysprocattr: null', `start_ticks: ${startTicks}`);
   return `${lines.join('\n')}\n`;
 }
 
-/** Also reads the stock daemon's files, which have no start time. */
+/** Also reads Incus' files, which have no start time. */
 export function parsePidFile(text: string): { pid: number; startTicks: string | undefined } | undefined {
   const pid = Number(/^pid: (\d+)$/m.exec(text)?.[1] ?? '0');
   if (pid <= 1) return undefined;

@@ -8,10 +8,10 @@ import type { ExternalInterface } from '../config/bridge-settings.js';
 import type { IpLink } from '../links/interface-state.js';
 import { createVlan, isOwnVlan } from '../links/vlan-links.js';
 
-/** An interface we made a port of the bridge. The file is how a later run knows what to give back. */
+/** An interface that the daemon attached to the bridge. It is recorded in a file, so that a later run can detach it. */
 interface Attached {
   readonly name: string;
-  /** We made it (a VLAN), so we take it away. */
+  /** The daemon created it as a VLAN, and therefore deletes it. */
   readonly created: boolean;
   /** See {@link isOwnVlan}. */
   readonly isMarked?: boolean;
@@ -32,7 +32,7 @@ export async function inspect(name: string): Promise<IpLink | undefined> {
   return (await ipShow([`addr show dev ${name}`]))[0]?.[0] as IpLink | undefined;
 }
 
-/** @throws Fault for an interface that the host uses otherwise */
+/** @throws Fault if the host already uses the interface */
 export function assertUsable(bridge: string, wanted: ExternalInterface, link: IpLink): void {
   if (wanted.vlan !== undefined) {
     const { vlan } = wanted;
@@ -54,9 +54,9 @@ async function detach(bridge: string, { name, created, isMarked }: Attached): Pr
 }
 
 /**
- * Makes the host's interfaces ports of the bridge, and gives back those that no longer are.
- * @param statePath File that remembers what was attached.
- * @param warn Told about interfaces that are not there: they may be plugged in later.
+ * Attaches the wanted interfaces of the host to the bridge, and detaches the others.
+ * @param statePath The file that records what was attached.
+ * @param warn Called for missing interfaces, which may be plugged in later.
  */
 export async function convergeExternal(
   bridge: string,
@@ -83,7 +83,7 @@ export async function convergeExternal(
     if (link !== undefined) assertUsable(bridge, entry, link);
     if (!known && link?.master !== undefined && link.master !== bridge)
       throw new Fault('internal', `External interface ${quote(name)} is already a port of ${quote(link.master)}. Detach it there first`);
-    // Recorded before it is made: after a crash in between, removing what is not there is harmless.
+    // It is recorded before it is created. After a crash in between, removing a missing interface is harmless.
     if (!known) {
       attached.push({ name, created: link === undefined, isMarked: true });
       await writeAttached(statePath, attached);
@@ -96,7 +96,7 @@ export async function convergeExternal(
   }
 }
 
-/** Takes away the interfaces we made for the bridge; the others are freed with the bridge itself. */
+/** Deletes the interfaces that the daemon created for the bridge. Deleting the bridge frees the others. */
 export async function removeExternal(bridge: string, statePath: string): Promise<void> {
   for (const entry of await readAttached(statePath)) if (entry.created) await detach(bridge, entry);
   await rm(statePath, { force: true });

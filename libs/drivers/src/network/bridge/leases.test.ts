@@ -25,7 +25,7 @@ describe('leases', () => {
     expect(leases.map(({ hwaddr }) => hwaddr)).toEqual(['', '', mac, '10:66:6a:00:00:99', mac]);
   });
 
-  test('gateway, static, SLAAC and dynamic rows, without the MACs of strangers', () => {
+  test('lists gateway, static, SLAAC and dynamic leases, but none of unknown MAC addresses', () => {
     const known = [{ hostname: 'c1', hwaddr: mac.toUpperCase(), ipv4: '10.1.2.200', ipv6: undefined }];
     const config = { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'fd42::1/64' };
     expect(listLeases({ network: 'br0', config, known, location: 'm1', leaseFile: file })).toEqual([

@@ -14,20 +14,20 @@ export const BGP_PEER_RULES: Readonly<Record<string, Check>> = {
 };
 
 export const BGP_PEER_TEXTS: KeyTexts = {
-  address: ['Address of a router that is told by BGP what is reached through this server.'],
-  asn: ['Number of its autonomous system.'],
-  holdtime: ['Seconds of silence after which a session ends.', '`180`'],
+  address: ['Address of a BGP peer that this server announces its routes to.'],
+  asn: ['AS number of the peer.'],
+  holdtime: ['Hold time: seconds of silence after which the session ends.', '`180`'],
   password: ['Signs the connection (TCP MD5). At most 80 bytes.'],
 };
 
-/** @returns Undefined for a key that does not exist. @throws Fault `invalid` for one that is not complete. */
+/** @returns Undefined for an unknown key. @throws Fault `invalid` for a malformed key */
 export function bgpPeerRule(key: string): Check | undefined {
   const [, , , name = '', ...more] = key.split('.');
   if (name === '' || more.length > 0) throw invalid(`Invalid network configuration key: ${quote(key)}`);
   return Object.hasOwn(BGP_PEER_RULES, name) ? BGP_PEER_RULES[name] : undefined;
 }
 
-/** @param former The stored configuration, whose passwords are not judged again. @throws Fault `invalid` naming the key */
+/** @param former The stored configuration, whose passwords are not checked again. @throws Fault `invalid` naming the key */
 export function checkBgpPasswords(
   network: string,
   config: Readonly<Record<string, string>>,

@@ -21,7 +21,7 @@ export interface ExternalInterface {
   readonly name: string;
   /** Set when the interface is a VLAN the driver creates if it is missing. */
   readonly vlan: { readonly parent: string; readonly id: number } | undefined;
-  /** Of a tunnel that the driver makes for an OVN network: words of `ip link add` after the name. */
+  /** For a tunnel of an OVN network: the arguments of `ip link add` after the name. */
   readonly tunnel?: string;
 }
 
@@ -67,7 +67,7 @@ function familySettings(get: (key: string) => string, family: 4 | 6): FamilySett
   };
 }
 
-/** Of `bridge.external_interfaces`. */
+/** Parses `bridge.external_interfaces`. */
 export const externalInterfacesOf = (list: string | undefined): ExternalInterface[] =>
   listItems(list).map((entry) => {
     const [name = '', parent, id] = entry.split('/').map((part) => part.trim());

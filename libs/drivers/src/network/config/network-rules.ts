@@ -2,7 +2,7 @@ import { listItems, quote } from '@incus/api/values/go-text.js';
 import { isInt64, isInterfaceName, type Check } from '@incus/api/values/value-checks.js';
 import { formatIp, networkOf, parseIp, sameIp, type IpInterface } from '../addresses/ip-address.js';
 
-/** A tunnel's port. The contract really accepts 65536. */
+/** A tunnel's port. Incus really accepts 65536. */
 export const tunnelPort: Check = (value) => {
   if (value === '') return undefined;
   if (isInt64(value) !== undefined) return `Invalid value for an integer: ${value}`;
@@ -28,7 +28,7 @@ export const externalInterfaces: Check = (value) => {
 export const externalInterfaceNames = (config: Readonly<Record<string, string>>): string[] =>
   listItems(config['bridge.external_interfaces']).map((entry) => entry.split('/')[0]?.trim() ?? '');
 
-/** Several lines of another program's configuration: line breaks and tabs are its syntax, the rest is not. */
+/** Checks a multi-line configuration of another program. Line breaks and tabs are the only control characters allowed. */
 export const configurationText: Check = (value) => {
   // eslint-disable-next-line no-control-regex -- control characters are exactly what this looks for
   return /[\u0000-\u0008\u000b-\u001f\u007f]/.test(value) ? 'Control characters are not allowed' : undefined;

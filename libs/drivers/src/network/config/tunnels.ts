@@ -5,7 +5,7 @@ import { ipShow } from '../../host/ip.js';
 export interface Tunnel {
   /** Interface name, `<network>-<NAME>`. */
   readonly name: string;
-  /** `ip link add` words after the name. */
+  /** The arguments of `ip link add` after the name. */
   readonly type: readonly string[];
   /** A multicast VXLAN without `interface` leaves by the default route's interface. */
   readonly needsDefaultDevice: boolean;
@@ -19,13 +19,13 @@ export const tunnelNames = (config: Readonly<Record<string, string>>): string[] 
     ),
   ].sort();
 
-/** @param get Values of keys; empty where there is none. */
+/** @param get Returns the value of a key, or an empty string. */
 export function tunnelOf(get: (key: string) => string, network: string, name: string): Tunnel | undefined {
   const key = (suffix: string): string => get(`tunnel.${name}.${suffix}`);
   const [local, remote] = [key('local'), key('remote')];
   const ends = [...(local === '' ? [] : ['local', local]), ...(remote === '' ? [] : ['remote', remote])];
   const link = `${network}-${name}`;
-  // Half-configured tunnels are normal while keys are set one by one: they wait for the rest.
+  // Users set keys one by one, so an incomplete tunnel is ignored.
   if (key('protocol') === 'gre') {
     return local === '' || remote === '' ? undefined : { name: link, type: ['gretap', ...ends], needsDefaultDevice: false };
   }
@@ -40,7 +40,11 @@ export function tunnelOf(get: (key: string) => string, network: string, name: st
   };
 }
 
-/** Where tunnels begin that name no interface. @returns Undefined when all do. @throws Fault without a default route */
+/**
+ * The interface of the default route, for tunnels that name no interface.
+ * @returns Undefined if no tunnel needs it.
+ * @throws Fault without a default route
+ */
 export async function defaultDevice(tunnels: readonly Tunnel[]): Promise<string | undefined> {
   if (!tunnels.some((tunnel) => tunnel.needsDefaultDevice)) return undefined;
   const [routes = []] = await ipShow(['route show default']);

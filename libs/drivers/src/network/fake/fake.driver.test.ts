@@ -33,7 +33,7 @@ describe('fake network driver', () => {
     await expect(driver.state({ name: 'br0' })).rejects.toThrow('Network interface "br0" not found');
   });
 
-  test('fails when told to', async () => {
+  test('fails when a test injects a failure', async () => {
     const driver = new FakeNetworkDriver();
     driver.failures.converge = 'no room on the host';
     await expect(driver.converge({ id: 1, project: 'default', name: 'br0', config: {} }, [])).rejects.toThrow('no room on the host');
@@ -41,7 +41,7 @@ describe('fake network driver', () => {
 });
 
 describe('picking subnets', () => {
-  test('skips what is in use and gives up in the end', () => {
+  test('skips subnets in use, and fails when none is free', () => {
     const used = ['10.0.0.0/9'].flatMap((text) => parseCidr(text) ?? []);
     let turn = 0;
     const picked = parseCidr(pickSubnet(4, used, (below) => (turn += 50) % below));

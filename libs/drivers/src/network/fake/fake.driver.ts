@@ -21,7 +21,7 @@ interface FakeNetwork {
   readonly up: boolean;
 }
 
-/** What a test may make go wrong. */
+/** Failures that a test can inject. */
 export interface FakeNetworkFailures {
   /** Message of the next failures of `converge`; undefined lets it succeed. */
   converge: string | undefined;
@@ -31,8 +31,7 @@ export interface FakeNetworkFailures {
 }
 
 /**
- * A bridge driver that only remembers. It refuses what the real one refuses, so that tests on it mean something, and it
- * serves as the network of machines without root.
+ * A bridge driver that keeps its state in memory. It refuses the same input as the real one. Tests use it, and so do daemons without root.
  */
 export class FakeNetworkDriver implements NetworkDriver {
   readonly failures: FakeNetworkFailures = { converge: undefined, remove: undefined, rules: new Map() };
@@ -87,7 +86,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     });
   }
 
-  /** Refuses what nft would never see, too. */
+  /** Builds the ruleset, so that it refuses the same rules as the real driver. */
   async applyRules(network: NetworkSpec): Promise<void> {
     rulesetOf(network);
     const failure = this.failures.rules.get(network.name);
@@ -162,7 +161,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     };
   }
 
-  /** What a test looks at: the networks that are up, with what is reserved on each. */
+  /** For tests: the networks that are up, with their reservations. */
   running(): { readonly spec: NetworkSpec; readonly reservations: readonly NicReservation[] }[] {
     const up = [...this.networks.values()].filter((network) => network.up);
     return up.map(({ spec, reservations }) => ({ spec, reservations: [...reservations.values()] }));
@@ -185,7 +184,7 @@ export class FakeNetworkDriver implements NetworkDriver {
   }
 }
 
-/** Networks that are interfaces of the host, where there is no host: any interface is there, and none is changed. */
+/** A parent driver that assumes that every interface exists, and changes none. */
 export class FakeParentDriver extends ParentDriver {
   override async converge({ name, config }: NetworkSpec): Promise<void> {
     this.validate(name, config);

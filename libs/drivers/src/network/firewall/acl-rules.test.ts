@@ -7,7 +7,7 @@ import { rulesetOf } from './nft-network.js';
 const lines = (rule: Partial<NetworkAclRule>, direction: 'ingress' | 'egress' = 'egress', log?: string): string[] =>
   aclLines({ direction, rule: { action: 'allow', state: 'enabled', ...rule }, log }, 'br0');
 
-describe('a rule in the words of nft', () => {
+describe('an ACL rule in nft syntax', () => {
   test.each<[Partial<NetworkAclRule>, string[]]>([
     [{}, ['iifname "br0" accept']],
     [{ action: 'drop', protocol: 'tcp', destination_port: '22,80-90' }, ['iifname "br0" meta l4proto tcp th dport { 22, 80-90 } drop']],
@@ -26,12 +26,12 @@ describe('a rule in the words of nft', () => {
     expect(lines(rule)).toEqual(expected);
   });
 
-  test('what comes to instances leaves the host by the bridge; a log has its name', () => {
+  test('ingress rules match packets that leave the host by the bridge, and a logged rule has a prefix', () => {
     expect(lines({}, 'ingress', 'br0-ingress-0')).toEqual(['oifname "br0" log prefix "br0-ingress-0 " accept']);
     expect(lines({}, 'ingress', 'a" accept\n')).toEqual(['oifname "br0" log prefix "a__accept_ " accept']);
   });
 
-  test('names mean nothing to a bridge', () => {
+  test('named subjects are refused on a bridge', () => {
     expect(() => lines({ destination: '@internal' })).toThrow('Unsupported nftables subject "@internal"');
   });
 });
@@ -41,7 +41,7 @@ const LISTS = [
   { ingress: [{ action: 'drop', state: 'logged', source: '10.9.0.0/16' }], egress: [] },
 ];
 
-test('prohibitions come first, whatever list they are in; the rest has the defaults', () => {
+test('drop and reject rules of all ACLs come first, and other traffic gets the default actions', () => {
   const policy = aclPolicy('br0', LISTS, { 'security.acls.default.egress.action': 'drop', 'security.acls.default.ingress.logged': 'true' });
   expect(policy.rules.map(({ rule, log }) => [rule.action, log])).toEqual([
     ['drop', 'br0-ingress-0'],
@@ -56,7 +56,7 @@ test('prohibitions come first, whatever list they are in; the rest has the defau
 describe('rulesets', () => {
   const network = { id: 1, project: 'default', name: 'br0', config: { 'ipv4.address': '10.1.2.1/24' } };
 
-  test('a network with an access list, empty as it may be', () => {
+  test('a network with an ACL gets its chains, even if the ACL is empty', () => {
     const script = rulesetOf({ ...network, config: { ...network.config, 'security.acls': 'a' }, acls: [{ ingress: [], egress: [] }] });
     expect(script).toContain(`  chain acl.br0 {
     ct state established,related accept
@@ -70,11 +70,11 @@ describe('rulesets', () => {
   }`);
   });
 
-  test('one without has no chains for them', () => {
+  test('a network without ACLs has no chains for them', () => {
     expect(rulesetOf(network)).not.toContain('chain acl.br0 {');
   });
 
-  test('an interface: only what comes in can be rejected, and its directions stay apart', () => {
+  test('on a NIC, only frames that enter the bridge can be rejected, and the directions stay separate', () => {
     const filter = { instanceKey: 'c1', device: 'eth0', hostName: 'veth1', hwaddr: '10:66:6a:00:00:01', macFiltering: false };
     const script = nicFilterRuleset({ ...filter, ipv4: undefined, ipv6: undefined, acl: aclPolicy('eth0', LISTS, {}) });
     const chainOf = (name: string): string => new RegExp(`chain ${name}\\.c1\\.eth0 \\{\\n(.*?)\\n  \\}`, 's').exec(script)?.[1] ?? '';

@@ -14,18 +14,18 @@ export type AclDirection = 'ingress' | 'egress';
 export interface AclRule {
   readonly direction: AclDirection;
   readonly rule: NetworkAclRule;
-  /** What the kernel's log has before each packet; undefined: not logged. */
+  /** The prefix of each packet in the kernel log. Undefined if the rule is not logged. */
   readonly log: string | undefined;
 }
 
-/** Rules of some access lists and what happens to the rest, for one network or one NIC. */
+/** The rules of the ACLs of one network or NIC, and the default actions. */
 export interface AclPolicy {
-  /** In the order in which the first one that fits decides. */
+  /** In order: the first matching rule decides. */
   readonly rules: readonly AclRule[];
   readonly defaults: readonly AclRule[];
 }
 
-/** Whatever list they are in, prohibitions come before permissions. */
+/** Drop and reject rules come before allow rules, whichever ACL they are in. */
 const ORDER = ['drop', 'reject', 'allow', 'allow-stateless'];
 
 /**
@@ -48,19 +48,22 @@ export function aclPolicy(label: string, lists: readonly AclRules[], config: Rea
   return { rules, defaults };
 }
 
-/** Of an address, a network or a range; undefined for a name. */
+/** The family of an address, a subnet or a range. Undefined for a name. */
 export function subjectFamily(subject: string): IpFamily | undefined {
   if (subject.includes('-')) return isIpRange(subject) === undefined ? parseIp(subject.slice(0, subject.indexOf('-')))?.family : undefined;
   return (subject.includes('/') ? parseCidr(subject)?.address : parseIp(subject))?.family;
 }
 
-/** Sets of addresses that only networks with a controller of their own know. @returns The first one named. */
+/**
+ * The first subject of a rule that is neither an address nor an address set. The host's firewall cannot resolve such a name.
+ * @returns The first one named.
+ */
 export const namedSubject = (rule: NetworkAclRule): string | undefined =>
   [...listItems(rule.source), ...listItems(rule.destination)].find(isName);
 
 const isName = (subject: string): boolean => !isAddressSet(subject) && subjectFamily(subject) === undefined;
 
-/** @returns Each a way to fit: the addresses written down, or those of a set. None where none is of the family. */
+/** @returns Alternative matches: one for the literal addresses, and one for each set. Empty if no subject is of this family. */
 function addressMatches(side: 'saddr' | 'daddr', list: string | undefined, family: IpFamily): string[][] {
   const subjects = listItems(list);
   if (subjects.length === 0) return [[]];
@@ -89,7 +92,7 @@ function protocolMatch(rule: NetworkAclRule): string[] {
   return [family, ...field('type', rule.icmp_type), ...field('code', rule.icmp_code)];
 }
 
-/** Families a rule is about; undefined: it does not say. */
+/** The address families that a rule applies to. Undefined if it names none. */
 function familiesOf(rule: NetworkAclRule): readonly (IpFamily | undefined)[] {
   if (rule.protocol === 'icmp4') return [4];
   if (rule.protocol === 'icmp6') return [6];
@@ -99,8 +102,7 @@ function familiesOf(rule: NetworkAclRule): readonly (IpFamily | undefined)[] {
 const VERDICTS: Readonly<Record<string, string>> = { allow: 'accept', 'allow-stateless': 'accept', drop: 'drop', reject: 'reject' };
 
 /**
- * A rule in nft's words: lines for each address family it is about.
- *
+ * Translates a rule to nft syntax, with lines for each address family that it applies to.
  * @param interfaceName Where packets to and from the instances pass.
  * @param options.canReject False where the kernel can only drop.
  * @throws Fault `invalid` for subjects that a bridge does not know.
@@ -120,7 +122,7 @@ export function aclLines({ direction, rule, log }: AclRule, interfaceName: strin
     const addresses = sources.flatMap((source) => targets.map((target) => [...source, ...target]));
     return addresses.map((match) => [`${side} "${interfaceName}"`, ...match, ...protocol, ...end].join(' '));
   });
-  if (lines.length === 0) throw invalid('Source and destination of an access rule have no address family in common');
+  if (lines.length === 0) throw invalid('Source and destination of an ACL rule have no address family in common');
   return lines;
 }
 

@@ -4,7 +4,7 @@ import type { AclRules } from '../driver.js';
 /** Whether a subject of a rule is a set of addresses. */
 export const isAddressSet = (subject: string): boolean => subject.startsWith('$');
 
-/** As the stock daemon calls it in nftables, which takes no name that begins with a digit. */
+/** The name of a set in nftables, as in Incus. nftables refuses names that begin with a digit. */
 export const addressSetName = (name: string, family: 4 | 6): string => `${/^\d/.test(name) ? 'n.' : ''}${name}_ipv${family}`;
 
 /** Names of the sets in rules, each once. */

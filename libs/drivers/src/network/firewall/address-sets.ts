@@ -9,10 +9,10 @@ export interface AddressSet {
   readonly addresses: readonly string[];
 }
 
-/** Tables in which rules may name sets: that of networks, and that of single interfaces. */
+/** The tables whose rules may name sets: `inet` for networks, `bridge` for NICs. */
 export type SetTable = 'inet' | 'bridge';
 
-/** Replaces what is in the sets, in one transaction and without touching rules that name them. Makes those that are missing. */
+/** Replaces the content of sets in one transaction, and creates missing sets. Rules that name them stay. */
 export function addressSetsRuleset(table: SetTable, sets: readonly AddressSet[]): string {
   const at = `${table} ${NFT_TABLE}`;
   const lines = sets.flatMap(({ name, addresses }) =>
@@ -38,7 +38,7 @@ export async function hasAddressSet(table: SetTable, name: string): Promise<bool
   return exitCode === 0;
 }
 
-/** No rule may name them any more. */
+/** Deletes sets. No rule may name them any more. */
 export const removeAddressSets = (table: SetTable, names: readonly string[]): Promise<void> =>
   applyNft(
     names

@@ -23,7 +23,7 @@ const DOCKER = [
 ];
 const verdicts = (rules: readonly FirewallRule[], base = FORWARD): string[] => [OUT, BACK].map((packet) => verdictOf(base, rules, packet));
 
-test('what Docker makes drops the traffic of other bridges, until its chain for users lets it through', () => {
+test('the rules of Docker drop the traffic of other bridges, unless DOCKER-USER accepts it', () => {
   expect(verdicts(DOCKER)).toEqual(['drop', 'drop']);
   const outwards = rule('DOCKER-USER', iif('br0'), COUNTER, ACCEPT);
   expect(verdicts([outwards, ...DOCKER])).toEqual(['accept', 'drop']);
@@ -50,7 +50,7 @@ test.each([
     ),
     'drop',
   ],
-  // Only web traffic is not what instances expect.
+  // A rule that accepts only web traffic still counts as blocking.
   [rule('FORWARD', iif('br0'), { match: { op: '==', left: { payload: { protocol: 'tcp', field: 'dport' } }, right: 80 } }, ACCEPT), 'drop'],
   [rule('FORWARD', { match: { op: 'in', left: { ct: { key: 'state' } }, right: ['established', 'related'] } }, ACCEPT), 'drop'],
 ])('%j: %s', (one, verdict) => expect(verdictOf(FORWARD, [one], OUT)).toBe(verdict));
@@ -62,7 +62,7 @@ test('a chain that accepts by default may still end in a refusal, as that of fir
   expect(verdicts([rule('FORWARD', { xt: { type: 'target', name: 'REJECT' } })], base)).toEqual(['drop', 'drop']);
 });
 
-test('the remedy is in the words of the program that made the chain', () => {
+test('the remedy uses the commands of the program that created the chain', () => {
   const chain = (name: string): FirewallChain => ({ family: 'ip', table: 'filter', name });
   expect(remedyFor('br0', FORWARD, [chain('DOCKER-USER')])[0]).toBe('iptables -I DOCKER-USER -i br0 -j ACCEPT');
   expect(remedyFor('br0', FORWARD, [chain('ufw-user-forward')])).toContain('ufw route allow in on br0');

@@ -6,7 +6,7 @@ export interface FirewallChain {
   readonly family: string;
   readonly table: string;
   readonly name: string;
-  /** Of a chain that packets enter by themselves. */
+  /** Set for a base chain. */
   readonly hook?: string;
   readonly type?: string;
   readonly policy?: string;
@@ -32,7 +32,7 @@ export interface ForwardedPacket {
 
 type Verdict = 'accept' | 'drop';
 
-/** @param rules Of the chain's table. What a rule asks for beside interfaces, subnets and connections is taken as not fulfilled. */
+/** @param rules The rules of the chain's table. A condition on anything but interfaces, subnets and connection state counts as not met. */
 export function verdictOf(base: FirewallChain, rules: readonly FirewallRule[], packet: ForwardedPacket): Verdict {
   return verdictIn(base.name, rules, packet, 0) ?? (base.policy === 'drop' ? 'drop' : 'accept');
 }
@@ -86,7 +86,7 @@ const OUTCOMES: Readonly<Record<string, (content: unknown) => Outcome>> = {
 
 const NEUTRAL: ReadonlySet<string> = new Set(['counter', 'log', 'comment']);
 
-/** What `iptables` has and nft does not: its options are not listed. */
+/** An `iptables` extension. nft does not list its options. */
 interface Extension {
   readonly type: string;
   readonly name: string;
@@ -131,7 +131,7 @@ function covers(value: unknown, subnet: IpInterface): boolean {
   return net !== undefined && parseIp(prefix?.addr ?? '') !== undefined && net.prefix <= subnet.prefix && contains(net, subnet.address);
 }
 
-/** How the traffic of a bridge is let through, in the words of the program that made the chain. */
+/** The commands that let a bridge's traffic through, for the program that created the chain. */
 export function remedyFor(bridge: string, base: FirewallChain, chains: readonly FirewallChain[]): string[] {
   const has = (start: string): boolean =>
     chains.some(({ family, table, name }) => family === base.family && table === base.table && name.startsWith(start));

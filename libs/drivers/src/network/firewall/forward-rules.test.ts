@@ -36,7 +36,7 @@ describe('rules of forwards', () => {
     });
   });
 
-  test('ports that are given one by one go one by one, many to one all at once', () => {
+  test('lists of target ports are mapped one by one, and many ports to one target port in one rule', () => {
     const { dnat, snat } = forwardLines(NETWORK, [forward([port('tcp', '82-83,84', '192.0.2.3', '90,91-92')])]);
     expect(dnat.map((line) => line.replace(/^.*dport /, ''))).toEqual([
       '82 dnat ip to 192.0.2.3:90',
@@ -54,7 +54,7 @@ describe('rules of forwards', () => {
     expect(dnat).toEqual(['ip6 daddr 2001:db8::1 tcp dport 80 dnat ip6 to [fd42::3]:90']);
   });
 
-  test('one that leads nowhere has no chains', () => {
+  test('a forward without targets has no chains', () => {
     const spec = { id: 1, project: 'default', name: 'br0', config: NETWORK };
     expect(rulesetOf({ ...spec, forwards: [forward([])] })).toBe(rulesetOf(spec));
     expect(rulesetOf({ ...spec, forwards: [forward([], '192.0.2.2')] })).toContain('chain fwdprert.br0 {\n    type nat hook prerouting');

@@ -15,14 +15,14 @@ interface PortMap {
   readonly protocol: string;
   readonly listen: readonly PortRange[];
   readonly target: IpAddress;
-  /** As many as `listen`, or one for all; none: the same ones. */
+  /** As many ports as `listen`, or one for all. Empty means the listen ports. */
   readonly targetPorts: readonly PortRange[];
   readonly snat: boolean;
 }
 
 interface ForwardPlan {
   readonly listen: IpAddress;
-  /** Gets what no port rule is about; undefined: nobody does. */
+  /** The default target, which gets the traffic that matches no port. */
   readonly target: IpAddress | undefined;
   readonly ports: readonly PortMap[];
 }
@@ -30,9 +30,9 @@ interface ForwardPlan {
 type Config = Readonly<Record<string, string>>;
 
 /**
- * What a forward means on a network.
+ * Parses and checks a forward.
  * @param network Configuration of the network, whose subnets the targets are in.
- * @throws Fault `invalid` in the contract's words.
+ * @throws Fault `invalid` with Incus' message.
  */
 export function planForward(network: Config, { listenAddress, config, ports }: AddressForward): ForwardPlan {
   const listen = parseIp(listenAddress);
@@ -57,8 +57,9 @@ export function planForward(network: Config, { listenAddress, config, ports }: A
 }
 
 /**
- * Refuses addresses that nobody can be reached at or answer for.
- * @param former The forward so far, whose addresses are not judged again. @throws Fault `invalid`
+ * Refuses addresses that cannot be a listen address or a target.
+ * @param former The stored forward. Its addresses are not checked again.
+ * @throws Fault `invalid`
  */
 export function checkForwardAddresses(network: Config, forward: AddressForward, former?: Omit<AddressForward, 'listenAddress'>): void {
   const subnets = { 4: parseNetwork(network['ipv4.address'] ?? ''), 6: parseNetwork(network['ipv6.address'] ?? '') };
@@ -104,13 +105,13 @@ function planPort(
   return { protocol: port.protocol, listen, target, targetPorts, snat: port.snat === true };
 }
 
-/** Rules for what comes from elsewhere and from the host itself, and for what goes to the target from the target. */
+/** The DNAT rules for traffic from outside and from the host, and the SNAT rules for traffic from a target to itself. */
 export interface ForwardLines {
   readonly dnat: readonly string[];
   readonly snat: readonly string[];
 }
 
-/** Rules for single ports come before those for a whole address, whatever forward they are of. */
+/** Rules for single ports come before rules for a whole address, across all forwards. */
 export function forwardLines(network: Config, forwards: readonly AddressForward[]): ForwardLines {
   const plans = forwards.map((forward) => planForward(network, forward));
   const byPort = plans.flatMap((plan) => plan.ports.map((map) => portLines(plan.listen, map)));

@@ -75,7 +75,7 @@ table inet incus {
     expect(body({ 'ipv4.address': 'none', 'ipv4.nat': 'true' })).toBe('');
   });
 
-  test('clearing takes what other features hung on the network too', () => {
+  test('clearing a network also removes the chains of its ACLs and forwards', () => {
     const script = networkClearRuleset('br0');
     for (const chain of ['in', 'acl', 'fwdprert']) expect(script).toContain(`delete chain inet incus ${chain}.br0\n`);
     expect(script).not.toContain('delete table');

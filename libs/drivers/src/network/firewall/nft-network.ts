@@ -5,7 +5,7 @@ import { formatCidr, formatIp } from '../addresses/ip-address.js';
 import { type BridgeSettings, bridgeSettings, type FamilySettings } from '../config/bridge-settings.js';
 import type { NetworkSpec } from '../driver.js';
 
-/** Shared by every network of the host, and with the stock daemon: only ever touch chains by their full name. */
+/** Shared by every network of the host, and with Incus: only ever touch chains by their full name. */
 export const NFT_TABLE = 'incus';
 
 /** The set of managed bridges that have an address, named as in Incus. Traffic between them is routed without NAT. */
@@ -13,7 +13,7 @@ const BRIDGES = 'bridges';
 
 const membership = (verb: 'add' | 'delete', name: string): string => `${verb} element inet ${NFT_TABLE} ${BRIDGES} { "${name}" }`;
 
-/** Of a network: its own, those of access lists and of forwards. A chain comes after the ones jumping to it. */
+/** The chains of a network, including those of ACLs and forwards. A chain comes after the chains that jump to it. */
 const CHAINS = ['fwd', 'pstrt', 'in', 'out', 'aclin', 'aclout', 'aclfwd', 'acl', 'fwdprert', 'fwdout', 'fwdpstrt'] as const;
 
 /**
@@ -29,7 +29,7 @@ export function dropChains(family: 'inet' | 'bridge', names: readonly string[]):
   ];
 }
 
-/** @param hook Undefined for one that is only jumped to. */
+/** @param hook Undefined for a chain that is only reached by jumps. */
 export function chain(name: string, hook: string | undefined, rules: readonly string[]): string[] {
   const type = hook === undefined ? [] : [`    type ${hook}; policy accept;`];
   return [`  chain ${name} {`, ...type, ...rules.map((rule) => `    ${rule}`), '  }'];
@@ -65,8 +65,8 @@ function serviceRules(name: string, direction: 'in' | 'out', settings: BridgeSet
 }
 
 /**
- * Access lists stand between the bridge and the host. Whatever they say, instances get addresses and names from the bridge,
- * and dnsmasq may probe an address before it gives it away.
+ * ACLs filter between the bridge and the host. Whatever their rules, instances get DHCP and DNS from the bridge, and dnsmasq may probe an
+ * address before it leases it.
  */
 function accessRules(name: string, policy: AclPolicy): string[] {
   const lines = [...policy.rules, ...policy.defaults].flatMap((rule) => aclLines(rule, name));
@@ -92,7 +92,7 @@ function accessRules(name: string, policy: AclPolicy): string[] {
   ];
 }
 
-/** Also what the host itself and the target send to the address gets there. */
+/** Forwards also apply to traffic from the host itself and from the target. */
 function forwardRulesets(name: string, { dnat, snat }: ForwardLines): string[] {
   if (dnat.length === 0) return [];
   return [
@@ -104,8 +104,8 @@ function forwardRulesets(name: string, { dnat, snat }: ForwardLines): string[] {
 }
 
 /**
- * All chains of the network, rebuilt from scratch in one transaction: no packet ever meets half a ruleset.
- * @param more.policy Of the access lists the network has, if it has any.
+ * Rebuilds all chains of the network in one transaction, so that no packet meets half a ruleset.
+ * @param more.policy The network's ACLs, if it has any.
  */
 export function networkRuleset(
   name: string,
@@ -129,13 +129,13 @@ export function networkRuleset(
   return `${lines.join('\n')}\n`;
 }
 
-/** What the firewall does for a network, with its access lists and forwards. @throws Fault `invalid` for what a bridge cannot have. */
+/** The ruleset of a network, with its ACLs and forwards. @throws Fault `invalid` for rules that a bridge does not support */
 export function rulesetOf({ name, config, acls = [], forwards = [] }: NetworkSpec): string {
   const policy = listItems(config['security.acls']).length === 0 ? undefined : aclPolicy(name, acls, config);
   return networkRuleset(name, bridgeSettings(name, config), { policy, forwards: forwardLines(config, forwards) });
 }
 
-/** Everything any feature hung on the network. The table stays, as with the stock daemon: others may be using it. */
+/** Removes all chains of a network. The table stays, as in Incus, because other networks may use it. */
 export const networkClearRuleset = (name: string): string => `${clearLines(name).join('\n')}\n`;
 
 const clearLines = (name: string): string[] => [

@@ -38,7 +38,7 @@ describe('NIC filter', () => {
     expect(script).not.toContain('ip6 saddr');
   });
 
-  test('what a device may use', () => {
+  test('the allowed source networks follow from the options of the device', () => {
     const device = { 'security.ipv4_filtering': 'true', 'ipv4.address': '10.1.2.9', 'ipv4.routes': '192.0.2.0/24, 198.51.100.1/32' };
     expect(allowedNets(device, 4)).toEqual(['10.1.2.9/32', '192.0.2.0/24', '198.51.100.1/32']);
     expect(allowedNets({ ...device, 'ipv4.address': 'none' }, 4)).toEqual([]);

@@ -9,10 +9,10 @@ import { chain, dropChains, NFT_TABLE } from './nft-network.js';
 /** What a bridged NIC may send, and what may reach it. */
 export interface NicRules {
   readonly macFiltering: boolean;
-  /** Networks it may use as source, in CIDR form; none blocks the protocol; undefined lets it be. */
+  /** The allowed source networks in CIDR form. An empty list blocks the protocol, and undefined leaves it unfiltered. */
   readonly ipv4: readonly string[] | undefined;
   readonly ipv6: readonly string[] | undefined;
-  /** Of its access lists; undefined: it has none. */
+  /** Undefined if the NIC has no ACLs. */
   readonly acl: AclPolicy | undefined;
 }
 
@@ -49,21 +49,20 @@ function netOf(text: string, family: 4 | 6): IpInterface {
 }
 
 const SERVICES = {
-  /** Addresses, names and the ways to them, which the bridge has for everybody. */
+  /** The bridge's services that every instance may use: DHCP, DNS and the ICMP that they need. */
   toHost: ['udp dport { 53, 67, 547 }', 'tcp dport 53', 'icmpv6 type { 133, 143 }'],
   fromHost: ['udp sport { 67, 547 }', 'icmpv6 type 134'],
 } as const;
 const NEIGHBOURS = ['ether type arp', 'icmpv6 type { 135, 136 }'] as const;
 
 interface Side {
-  /** Words that a packet of this direction of the NIC is found by. */
+  /** The nft match for the NIC's packets in this direction. */
   readonly packets: string;
   readonly direction: AclDirection;
 }
 
 /**
- * Access lists on one NIC, in one chain. Whatever they say, neighbours are found; what is not forbidden by a rule of its own,
- * the bridge's own services are reached.
+ * The chain for the ACLs of one NIC. Neighbour discovery always works. The bridge's own services are reachable unless a rule forbids them.
  */
 function accessRules(filter: NicFilter, sides: readonly Side[], services: readonly string[], canReject: boolean): string[] {
   const { acl, hostName } = filter;
@@ -79,7 +78,7 @@ function accessRules(filter: NicFilter, sides: readonly Side[], services: readon
   ];
 }
 
-/** Names of chains hold less than names of devices, and end sooner: then a hash tells them apart. */
+/** Chain names allow fewer characters and are shorter than device names. A hash keeps the labels of such names distinct. */
 export function filterLabel({ instanceKey, device }: Pick<NicFilter, 'instanceKey' | 'device'>): string {
   const text = `${instanceKey}.${device}`;
   if (/^[-_a-zA-Z0-9./]{1,100}$/.test(text)) return text;
@@ -154,7 +153,7 @@ function rules(filter: NicFilter, hwaddr: string, toHost: boolean): string[] {
   ];
 }
 
-/** The NIC's chains in table `bridge incus`, replaced in one transaction. Named as the stock daemon names them. */
+/** The NIC's chains in table `bridge incus`, replaced in one transaction. Named as Incus names them. */
 export function nicFilterRuleset(filter: NicFilter): string {
   const name = filterLabel(filter);
   const hwaddr = filter.hwaddr.toLowerCase();
@@ -188,13 +187,13 @@ const clearLines = (name: string): string[] =>
 export const nicFilterClearRuleset = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string =>
   `${clearLines(filterLabel(nic)).join('\n')}\n`;
 
-/** @throws Fault, where it is about access lists telling what kernels lack that cannot have them. */
+/** @throws Fault. If the NIC has ACLs, the message names the kernel features that they need. */
 export async function applyNicFilter(filter: NicFilter): Promise<void> {
   try {
     await applyNft(nicFilterRuleset(filter));
   } catch (error) {
     if (filter.acl === undefined) throw error;
-    const needs = 'security.acls on an interface needs a kernel with connection tracking and reject for bridges';
+    const needs = 'security.acls on a NIC needs a kernel with connection tracking and reject for bridges';
     throw faultFrom(`Failed setting access rules (${needs})`, error);
   }
 }

@@ -9,7 +9,7 @@ export interface SourceFilter extends Pick<NicFilter, 'instanceKey' | 'device' |
 
 const chainOf = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string => `src.${filterLabel(nic)}`;
 
-/** A routed interface has its addresses for itself: the host takes no packet from it that says to come from elsewhere. */
+/** Prevents address spoofing on a routed NIC: the host drops packets with any other source address. */
 export function sourceFilterRuleset({ hostName, sources, ...nic }: SourceFilter): string {
   const rules = ([4, 6] as const).map((family) => {
     const own = sources.filter((source) => source.includes(':') === (family === 6));

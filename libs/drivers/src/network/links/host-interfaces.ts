@@ -17,14 +17,14 @@ const SYSFS = '/sys/class/net';
 /** Undefined when there is no such interface. */
 export async function hostInterfaceType(name: string): Promise<HostInterfaceType | undefined> {
   if (!/^[-_a-zA-Z0-9.@:]{1,15}$/.test(name) || name === '.' || name === '..') return undefined;
-  const folder = `${SYSFS}/${name}`;
+  const directory = `${SYSFS}/${name}`;
   const flags = await linkAttribute(name, 'flags');
   if (flags === undefined) return undefined;
   if ((Number(flags) & IFF_LOOPBACK) !== 0) return 'loopback';
-  if (await exists(`${folder}/bridge`)) return 'bridge';
+  if (await exists(`${directory}/bridge`)) return 'bridge';
   if (await exists(`/proc/net/vlan/${name}`)) return 'vlan';
-  if (await exists(`${folder}/device`)) return 'physical';
-  return (await exists(`${folder}/bonding`)) ? 'bond' : 'unknown';
+  if (await exists(`${directory}/device`)) return 'physical';
+  return (await exists(`${directory}/bonding`)) ? 'bond' : 'unknown';
 }
 
 /** For the parent of macvlan and ipvlan interfaces, which have no traffic while it is down. It stays up afterwards. */
@@ -45,7 +45,7 @@ export async function hostInterfaces(): Promise<HostInterface[]> {
   return found.flatMap(({ name, type }) => (type === undefined ? [] : [{ name, type }]));
 }
 
-/** The interface a NIC's `vlan` on a parent makes. */
+/** The name of the interface for a VLAN on a parent. */
 export function vlanInterfaceName(parent: string, vlan: string): string {
   const name = `${parent}.${vlan}`;
   return name.length > 15 ? `incus-vlan-${vlan}` : name;

@@ -32,11 +32,11 @@ interface IpCounters {
 
 type Sysfs = Readonly<Record<string, string | undefined>>;
 
-async function readSysfs(folder: string, names: readonly string[]): Promise<Sysfs | undefined> {
+async function readSysfs(directory: string, names: readonly string[]): Promise<Sysfs | undefined> {
   const values = await Promise.all(
     names.map(async (name) => {
       try {
-        return [name, (await readFile(`${folder}/${name}`, 'utf8')).trim()] as const;
+        return [name, (await readFile(`${directory}/${name}`, 'utf8')).trim()] as const;
       } catch (error) {
         // The interface may be another kind, or be going away: a missing file means "not this kind".
         if (['ENOENT', 'ENODEV', 'ENOTDIR', 'EINVAL'].includes((error as NodeJS.ErrnoException).code ?? ''))
@@ -49,8 +49,8 @@ async function readSysfs(folder: string, names: readonly string[]): Promise<Sysf
 }
 
 async function bridgeState(name: string): Promise<NetworkState['bridge']> {
-  const folder = `/sys/class/net/${name}`;
-  const read = await readSysfs(`${folder}/bridge`, ['bridge_id', 'stp_state', 'forward_delay', 'default_pvid', 'vlan_filtering']);
+  const directory = `/sys/class/net/${name}`;
+  const read = await readSysfs(`${directory}/bridge`, ['bridge_id', 'stp_state', 'forward_delay', 'default_pvid', 'vlan_filtering']);
   if (read === undefined) return null;
   return {
     id: read['bridge_id'] ?? '',
@@ -58,7 +58,7 @@ async function bridgeState(name: string): Promise<NetworkState['bridge']> {
     forward_delay: Number(read['forward_delay'] ?? 0),
     vlan_default: Number(read['default_pvid'] ?? 0),
     vlan_filtering: read['vlan_filtering'] === '1',
-    upper_devices: (await unlessMissing(readdir(`${folder}/brif`))) ?? [],
+    upper_devices: (await unlessMissing(readdir(`${directory}/brif`))) ?? [],
   };
 }
 
@@ -78,7 +78,7 @@ async function bondState(name: string): Promise<NetworkState['bond']> {
   };
 }
 
-/** Scope as the contract has it: from the spelling of the address, not from the kernel. */
+/** As in Incus, the scope is derived from the text of the address, not from the kernel. */
 function addressScope(address: string): string {
   if (address.startsWith('127') || address === '::1') return 'local';
   return address.startsWith('169.254') || address.startsWith('fe80:') ? 'link' : 'global';

@@ -11,11 +11,13 @@ export interface VlanLink {
   readonly name: string;
   readonly parent: string;
   readonly id: number;
-  /** The switch is told that the VLAN is wanted. */
+  /** Registers the VLAN with the switch by GVRP. */
   readonly gvrp?: boolean;
 }
 
-/** The alias of a VLAN that a network created. It goes with the interface, so a later one of the same name is known as the operator's. */
+/**
+ * The alias of a VLAN that a network created. It disappears with the interface, so a later one of the same name counts as the operator's.
+ */
 const NETWORK_MARK = 'made-for-network';
 
 /** Also brings the parent up: a VLAN of an interface that is down has no traffic. @throws Fault `internal` */
@@ -25,7 +27,7 @@ export async function createVlan({ name, parent, id, gvrp = false }: VlanLink, m
     `link add link ${parent} name ${name} type vlan id ${id}${gvrp ? ' gvrp on' : ''}`,
     `link set dev ${name} alias ${mark} up`,
   ]);
-  // The host itself takes no address from a router there.
+  // The host must not take an address from a router advertisement on the VLAN.
   await ignoreRouters(name);
 }
 

@@ -3,18 +3,18 @@ import type { OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
 import type { OvsdbReplica } from '../../ovsdb/ovsdb-replica.js';
 import { referredRows } from '../../ovsdb/ovsdb-values.js';
 
-/** Which members pass on the packets of networks, as OVN decides it. Followed from the first question on. */
+/** Tracks which member OVN has chosen as the gateway of each network. It connects on first use. */
 export class ActiveChassis {
   private readonly replica: OvsdbReplica;
   private remote: OvsdbRemote = { addresses: '' };
 
-  /** @param onChange Another member does. */
+  /** @param onChange Called when a gateway moves to a different member. */
   constructor(onChange: () => void) {
     this.replica = followingReplica(
       {
         database: 'OVN_Southbound',
         tables: { Chassis: ['name'], Port_Binding: ['logical_port', 'chassis'] },
-        // Other ports are many.
+        // Only the gateway ports are followed, because there are many others.
         where: { Port_Binding: [['type', '==', 'chassisredirect']] },
         remote: () => this.remote,
       },
@@ -22,7 +22,11 @@ export class ActiveChassis {
     );
   }
 
-  /** @param port Of the router, to the uplink. @returns The member's name in OVN; undefined while there is none. @throws Fault `unavailable` */
+  /**
+   * @param port The router's port on the uplink.
+   * @returns The chassis name of the gateway, or undefined while there is none.
+   * @throws Fault `unavailable`
+   */
   async of(remote: OvsdbRemote, port: string): Promise<string | undefined> {
     this.remote = remote;
     await this.replica.use();

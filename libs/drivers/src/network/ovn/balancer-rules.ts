@@ -16,7 +16,7 @@ const CONFIG: Readonly<Record<string, Check>> = {
   'healthcheck.timeout': seconds,
 };
 
-/** @param network Configuration of the network, whose subnets the backends are in. @throws Fault `invalid` in the contract's words. */
+/** @param network Configuration of the network, whose subnets the backends are in. @throws Fault `invalid` with Incus' message. */
 export function checkBalancer(
   network: Readonly<Record<string, string>>,
   listen: IpAddress,

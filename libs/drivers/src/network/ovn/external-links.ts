@@ -9,19 +9,20 @@ import { createVlan } from '../links/vlan-links.js';
 export interface ExternalLinks {
   /** The integration bridge. */
   readonly bridge: string;
-  /** Logical ports of this member's external interfaces of the network begin so; the interface's name follows. */
+  /** The prefix of the logical ports for this member's external interfaces. The interface's name follows it. */
   readonly prefix: string;
   readonly wanted: readonly ExternalInterface[];
 }
 
 /**
- * Makes interfaces of this host ports of an OVN network, and gives back those that no longer are. Open vSwitch remembers which.
- * @returns names of interfaces that are not there: they may be plugged in later. @throws Fault
+ * Attaches the wanted interfaces of this host to an OVN network, and detaches the others. Open vSwitch records which are attached.
+ * @returns The names of missing interfaces, which may be plugged in later.
+ * @throws Fault
  */
 export async function connectExternal(openVSwitch: OpenVSwitch, { bridge, prefix, wanted }: ExternalLinks): Promise<string[]> {
   const present = await openVSwitch.attached(prefix);
   for (const { name, made } of present) {
-    // A tunnel with other ends is another one.
+    // A tunnel whose endpoints have changed is created again.
     if (wanted.some((one) => one.name === name && (one.tunnel === undefined || one.tunnel === made))) continue;
     await openVSwitch.detach(name);
     if (made !== undefined && (await inspect(name)) !== undefined) await ipBatch([`link del dev ${name}`]);

@@ -56,7 +56,7 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
     return new Map([...this.addresses].filter(differs).map(([nic, addresses]) => [nic, listOf(addresses)]));
   }
 
-  /** NICs for which the subnet has no room. They get no port. */
+  /** NICs for which the subnet has no free address. They get no port. */
   get unaddressed(): Nic[] {
     return this.nics.filter((nic) => !this.addresses.has(nic));
   }
@@ -66,7 +66,7 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
     return nics.flatMap((nic) => {
       const addresses = this.addresses.get(nic);
       if (addresses === undefined) return [];
-      // A project's own network has only its instances, whose names differ without that of the project.
+      // All instances on a project's own network are in that project, so their DNS names need no project suffix.
       const dnsName = nic.dnsName.endsWith(`.${project}`) ? nic.dnsName.slice(0, nic.dnsName.indexOf('.')) : nic.dnsName;
       const config = canonicalConfig(nic.config ?? {});
       const parent = config['nested'] ? { parent: this.nameOf({ ...nic, device: config['nested'] }) } : {};

@@ -7,7 +7,7 @@ import type { OwnRows } from './own-rows.js';
 
 /** Operations that remove rows of a network. They see its own rows only. */
 
-/** All of a network beyond the wanted rows. */
+/** Removes all rows of a network that are not wanted. */
 export function surplusOfNetwork(own: OwnRows, rows: readonly WantedRow[]): OvsdbOperation[] {
   const wanted = new Map([...ROOT_TABLES, 'Logical_Switch_Port'].map((table) => [table, new Set<string>()]));
   for (const { table, key } of rows) wanted.get(table)?.add(key);
@@ -15,7 +15,7 @@ export function surplusOfNetwork(own: OwnRows, rows: readonly WantedRow[]): Ovsd
   return [...deletions(own, isSurplus), ...transitPorts(own, (port) => isSurplus('Logical_Switch_Port', port))];
 }
 
-/** Port groups of ACLs beyond the wanted ones. */
+/** Removes the port groups of ACLs that are not wanted. */
 export function surplusOfAcls(own: OwnRows, rows: readonly WantedRow[]): OvsdbOperation[] {
   const isAclGroup = new RegExp(`^${own.names.aclGroup('[0-9]+')}$`);
   const wanted = new Set(rows.filter(({ table }) => table === 'Port_Group').map(({ key }) => key));
@@ -25,7 +25,7 @@ export function surplusOfAcls(own: OwnRows, rows: readonly WantedRow[]): OvsdbOp
     .map(([uuid]) => deletion('Port_Group', uuid));
 }
 
-/** Rows and memberships that a port has beyond the wanted ones. The port itself goes too, unless it is wanted. */
+/** Removes the rows and memberships of a port that are not wanted, and the port itself unless it is wanted. */
 export function surplusOfPort(own: OwnRows, port: string, wanted: readonly WantedRow[]): OvsdbOperation[] {
   const { names } = own;
   const keysOf = (table: string): ReadonlySet<string> => new Set(wanted.filter((row) => row.table === table).map(({ key }) => key));
@@ -59,7 +59,7 @@ export function surplusOfPort(own: OwnRows, port: string, wanted: readonly Wante
   ];
 }
 
-/** The router no longer accepts packets from the subnets of routes that go, unless the network has them otherwise. */
+/** When a route is removed, the router stops accepting packets from its subnet, unless the network still needs that subnet. */
 function withoutSources(own: OwnRows, routes: readonly string[]): OvsdbOperation[] {
   if (routes.length === 0) return [];
   const { names } = own;

@@ -6,7 +6,7 @@ import type { OvnNetwork, OvnPort } from './ovn-network.js';
 import { networkRows } from './ovn-network-rows.js';
 import { singlePortRows } from './ovn-port-rows.js';
 
-/** A database that does what operations say, as far as these tests go. */
+/** A minimal database that applies the operations of these tests. */
 class Rows implements KnownRows {
   readonly tables = new Map<string, Map<string, OvsdbRow>>();
   private last = 0;
@@ -75,7 +75,7 @@ const network = (ports: readonly OvnPort[], config: Readonly<Record<string, stri
 
 const [a, b] = [port('a', '10.7.0.2'), port('b', '10.7.0.3', { 'security.acls': 'web' })];
 
-test('a network that is as wanted needs no change, and one more port only its own rows', () => {
+test('a network that matches needs no change, and a new port adds only its own rows', () => {
   const rows = new Rows();
   expect(rows.apply(networkRows(network([a])))).toBeGreaterThan(20);
   expect(rows.apply(networkRows(network([a])))).toBe(0);
@@ -105,7 +105,7 @@ test('a port has a PTR record, whose removal by an older member causes no furthe
   expect(rows.apply(wanted)).toBe(1);
 });
 
-test('other rules of an access list need a look at no interface', () => {
+test('changing the rules of an ACL reads no ports', () => {
   const rows = new Rows();
   const before = network([a, b]);
   rows.apply(networkRows(before));
@@ -124,7 +124,7 @@ test('other rules of an access list need a look at no interface', () => {
   expect(rows.apply(networkRows(after))).toBe(0);
 });
 
-test('rules of access lists say what OVN understands', () => {
+test('ACL rules are translated to the match syntax of OVN', () => {
   const acl = networkRows(network([b])).find(({ table, key }) => table === 'ACL' && key === 'net7/acl/3/ingress/0');
   expect(acl?.columns).toMatchObject({
     action: 'allow-related',

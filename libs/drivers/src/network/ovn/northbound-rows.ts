@@ -7,7 +7,7 @@ export interface RowName {
   readonly key: string;
 }
 
-/** A row of the northbound database as it is to be. */
+/** The wanted state of a row in the northbound database. */
 export interface WantedRow {
   readonly table: string;
   readonly key: string;
@@ -19,15 +19,15 @@ export interface WantedRow {
   readonly tolerated?: Readonly<Record<string, OvsdbValue>>;
   /** Rows that a column refers to: these and no others of ours. */
   readonly refs?: Readonly<Record<string, readonly RowName[]>>;
-  /** Rows that a column refers to among others. */
+  /** Rows that a column must refer to, in addition to any others. */
   readonly joins?: Readonly<Record<string, readonly RowName[]>>;
-  /** Nothing is done where the row does not exist. */
+  /** Changes only some columns of the row, and does nothing if the row is missing. */
   readonly isPart?: boolean;
   /** It is a transit switch, which networks share. */
   readonly isTransit?: boolean;
   /** Routes that OVN has learned from other deployments stay. */
   readonly keepsLearned?: boolean;
-  /** Texts that a column has among others. */
+  /** Strings that a column must contain, in addition to any others. */
   readonly texts?: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -103,7 +103,7 @@ export function externalId(row: OvsdbRow | undefined, key: string): string | und
 
 const bindingKey = (row: OvsdbRow): string => `${String(row['logical_port'])}/${String(row['ip'])}`;
 
-/** The fixed MAC address of a router's neighbour. Such rows have neither a name nor notes. */
+/** A static MAC binding for a router's neighbour. Such rows have neither a name nor `external_ids`. */
 export function macBinding(port: string, ip: string, mac: string): WantedRow {
   const columns = { logical_port: port, ip, mac, override_dynamic_mac: true };
   return { table: 'Static_MAC_Binding', key: bindingKey(columns), columns };
@@ -125,7 +125,7 @@ export function wantedRow(
 /** OVN adds routes to other deployments by itself, and removes them. */
 export const isLearned = (row: OvsdbRow | undefined): boolean => externalId(row, 'ic-learned-route') !== undefined;
 
-/** The operations that make the rows be as they are wanted. Empty: they are. */
+/** The operations that bring the rows to their wanted state. Empty if they already match. */
 export function changesOf(known: KnownRows, wanted: readonly WantedRow[]): OvsdbOperation[] {
   const fresh = new Map<string, string>();
   const name = ({ table, key }: RowName): string => `${table} ${key}`;
@@ -182,7 +182,7 @@ function updatesOf(
   const mutations: unknown[] = [];
   const compare = (column: string, names: readonly RowName[], isAll: boolean): void => {
     const members = referredRows(present[column]);
-    // One more port must not cost a look at all others for each column.
+    // Adding one port must not scan all other ports for each column.
     const there = isAll ? new Set(members) : undefined;
     const isThere = (id: string): boolean => there?.delete(id) ?? members.includes(id);
     const added = references(names).filter(([kind, id]) => kind === 'named-uuid' || !isThere(id));

@@ -62,9 +62,9 @@ type Operations = (own: OwnRows, rows: readonly WantedRow[]) => readonly OvsdbOp
 
 export interface NorthboundOptions {
   readonly remote: () => OvsdbRemote;
-  /** Whose networks these are: a database can serve several clusters. */
+  /** The ID of this cluster. One northbound database can serve several clusters. */
   readonly owner: () => string;
-  /** Somebody else changed the database, or the connection was lost. */
+  /** Called when another client changed the database, or the connection was lost. */
   readonly onForeignChange?: () => void;
 }
 
@@ -76,7 +76,7 @@ export class Northbound {
   private changing = 0;
   /** Networks that were compared since this daemon started. See {@link WantedRow.tolerated}. */
   private readonly compared = new Set<number>();
-  /** Notices during own changes, less one for each of them: the rest is about others, or about the connection. */
+  /** The notifications during own changes, minus one per change. Any others come from other clients or from the connection. */
   private unexplained = 0;
 
   constructor(private readonly options: NorthboundOptions) {
@@ -103,7 +103,7 @@ export class Northbound {
     return this.alone(() => this.replica.use());
   }
 
-  /** Makes a network be as it is wanted, and removes its other rows. */
+  /** Brings a network's rows to their wanted state, and removes its other rows. */
   async changeNetwork(network: number, plan: Plan): Promise<void> {
     await this.change(network, plan, (own, planned) => {
       const rows = this.compared.has(network) ? planned : planned.map((row) => ({ ...row, tolerated: {} }));
@@ -127,7 +127,7 @@ export class Northbound {
     return this.changePart(network, plan, (own, rows) => surplusOfPort(own, port, rows));
   }
 
-  /** The port and all that names it. @param isGone Whether the cluster's database no longer has its NIC. */
+  /** Removes a port and all references to it. @param isGone Whether the cluster's database no longer has its NIC. */
   removePort(
     network: number,
     port: string,
@@ -136,13 +136,13 @@ export class Northbound {
     return this.changePart(network, { prepare, rows: () => [] }, (own) => (isGone() ? surplusOfPort(own, port, []) : []));
   }
 
-  /** Nothing to do, and no error, where there is nothing of it. */
+  /** Removes a network. Does nothing if it has no rows. */
   async remove(network: number): Promise<void> {
     await this.change(network, { prepare: () => Promise.resolve(), rows: () => [] }, (own) => own.transaction(surplusOfNetwork(own, [])));
     this.compared.delete(network);
   }
 
-  /** What OVN calls this deployment among others. */
+  /** The name of this deployment's availability zone. */
   get zone(): string {
     return String([...this.replica.rows('NB_Global').values()][0]?.['name'] ?? '');
   }

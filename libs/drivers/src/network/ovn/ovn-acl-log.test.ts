@@ -5,7 +5,7 @@ const line = (name: string, rest: string): string =>
   `2026-12-23T01:02:03.456Z|00017|acl_log(ovn_pinctrl0)|INFO|name="${name}", verdict=drop, severity=info, ${rest}`;
 const TCP = 'direction=to-lport: tcp,vlan_tci=0x0000,nw_src=10.7.0.2,nw_dst=10.7.0.3,nw_ttl=64,tp_src=4000,tp_dst=80';
 
-test('packets are told by access list', () => {
+test('logged packets are attributed to their ACL', () => {
   expect(JSON.stringify(aclLogEntry(line('incus_net7_acl3-ingress-0', TCP), 3))).toBe(
     '{"time":"2026-12-23T01:02:03Z","proto":"tcp","src":"10.7.0.2","dst":"10.7.0.3","src_port":"4000","dst_port":"80","action":"drop"}',
   );

@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 /** Where OVN's controller writes on every member. */
 export const CONTROLLER_LOG = '/var/log/ovn/ovn-controller.log';
 
-/** Packets that rules of an access list logged, one JSON object each, as the contract has them. */
+/** Packets that rules of an ACL logged, one JSON object each, as Incus has them. */
 export async function readAclLog(acl: number, path = CONTROLLER_LOG): Promise<string[]> {
   const entries: string[] = [];
   for await (const line of createInterface({ input: createReadStream(path) })) {
@@ -14,7 +14,7 @@ export async function readAclLog(acl: number, path = CONTROLLER_LOG): Promise<st
   return entries;
 }
 
-/** @returns Undefined for a line about something else. */
+/** @returns Undefined for a line that is not about this ACL. */
 export function aclLogEntry(line: string, acl: number): Readonly<Record<string, string | undefined>> | undefined {
   const [time = '', , module = '', , text, ...more] = line.split('|');
   if (text === undefined || more.length > 0 || !module.startsWith('acl_log')) return undefined;
@@ -24,7 +24,7 @@ export function aclLogEntry(line: string, acl: number): Readonly<Record<string, 
       return value === undefined || rest.length > 0 ? [] : [[key, value.replace(/^"|"$/g, '')] as const];
     }),
   );
-  // Stock servers have one list for all networks.
+  // Incus uses one name for an ACL on all networks.
   const list = /^incus_(?:net\d+_)?acl(\d+)-/.exec(fields.get('name') ?? '')?.[1];
   const [, proto] = (fields.get('direction') ?? '').split(' ');
   const [src, dst] = ['src', 'dst'].map((end) => fields.get(`nw_${end}`) ?? fields.get(`ipv6_${end}`));

@@ -9,7 +9,7 @@ import { formatCidr, networkOf, parseCidr, parseIp } from '../addresses/ip-addre
 import { canonicalValue } from '../addresses/canonical-values.js';
 import { addressSetRows } from './ovn-address-sets.js';
 
-/** Rules of the network itself come after those of access lists, and before what happens to the rest. */
+/** The network's own rules come after those of ACLs, and before the default actions. */
 const PRIORITIES: Readonly<Record<string, number>> = { drop: 500, reject: 400, allow: 300, 'allow-stateless': 300 };
 const SERVICE_PRIORITY = 200;
 const DEFAULT_PRIORITIES: Readonly<Record<AclDirection, number>> = { egress: 111, ingress: 100 };
@@ -21,12 +21,12 @@ const VERDICTS: Readonly<Record<string, string>> = {
   reject: 'reject',
 };
 
-/** Access lists of an interface: its own, then those of the network. */
+/** The ACLs of a NIC: its own, then those of the network. */
 export const aclNamesOf = (network: Pick<OvnNetwork, 'config'>, port: Pick<OvnPort, 'config'>): string[] => [
   ...new Set([...listItems(port.config['security.acls']), ...listItems(network.config['security.acls'])]),
 ];
 
-/** What happens to traffic that no rule is about. */
+/** The default action, for traffic that matches no rule. */
 function defaultOf(network: Pick<OvnNetwork, 'config'>, port: Pick<OvnPort, 'config'>, direction: AclDirection): string {
   const setting = (name: string): string => {
     const key = `security.acls.default.${direction}.${name}`;
@@ -49,13 +49,13 @@ const DIRECTIONS = ['ingress', 'egress'] as const;
 const defaultGroup = (names: OvnNames, direction: AclDirection, action: string): string =>
   `${names.group}_${direction}_${action.replace('-', '_')}`;
 
-/** Of an interface, what its port groups depend on. */
+/** The options of a NIC that decide its port groups. */
 const GROUP_KEYS = [
   'security.acls',
   ...DIRECTIONS.flatMap((direction) => ['action', 'logged'].map((name) => `security.acls.default.${direction}.${name}`)),
 ];
 
-/** Port groups that an interface is in. */
+/** The port groups that a NIC is in. */
 export function portGroups(network: Pick<OvnNetwork, 'id' | 'config' | 'acls'>, port: OvnPort): string[] {
   const names = ovnNames(network.id);
   const lists = aclNamesOf(network, port).flatMap((name) => aclsByName(network.acls).get(name) ?? []);
@@ -67,18 +67,18 @@ export function portGroups(network: Pick<OvnNetwork, 'id' | 'config' | 'acls'>, 
   ];
 }
 
-/** Rules of the switch itself, whatever access lists there are. */
+/** The rules of the switch itself, which apply regardless of ACLs. */
 export const serviceRows = (network: OvnNetwork, names: OvnNames, subnets: readonly OvnSubnet[]): WantedRow[] =>
   serviceMatches(network, names, subnets).map((match, index) =>
     wantedRow('ACL', names.row('service', index), { ...RULE, action: 'allow', priority: SERVICE_PRIORITY, match, ...logging(undefined) }),
   );
 
-/** Access lists as groups of ports with rules. */
+/** The port groups and rules of ACLs. */
 export function groupRows(network: OvnNetwork, names: OvnNames): WantedRow[] {
   const members = new Map<string, RowName[]>([[names.group, []]]);
   const groups = new Map<string, readonly string[]>();
   for (const port of network.ports) {
-    // Most interfaces of a network have the same lists.
+    // Most NICs of a network have the same ACLs.
     const settings = GROUP_KEYS.map((key) => port.config[key]).join('\n');
     const known = groups.get(settings) ?? portGroups(network, port);
     groups.set(settings, known);
@@ -102,10 +102,7 @@ export function groupRows(network: OvnNetwork, names: OvnNames): WantedRow[] {
   ];
 }
 
-/**
- * The rules of access lists, in groups whose ports stay as they are.
- * @param held Names of the lists that interfaces have.
- */
+/** The rules of ACLs, without changing the ports of their groups. @param held The names of the ACLs that NICs have. */
 export function ruleRows(network: OvnNetwork, held: readonly string[]): WantedRow[] {
   const names = ovnNames(network.id);
   const lists = usedAcls(network, [network.config['security.acls'], ...held]);
@@ -117,10 +114,10 @@ export function ruleRows(network: OvnNetwork, held: readonly string[]): WantedRo
   return [...addressSetRows(names, lists), ...rows];
 }
 
-/** Those that interfaces have, and those that their rules name. @param options Values of `security.acls`. */
+/** The ACLs that NICs have, and the ACLs that their rules name. @param options Values of `security.acls`. */
 function usedAcls(network: OvnNetwork, options: readonly (string | undefined)[]): OvnAcl[] {
   const used = new Set([...new Set(options)].flatMap(listItems));
-  // The set grows while it is gone through.
+  // The loop also visits the names that it adds to the set.
   for (const name of used)
     for (const rule of DIRECTIONS.flatMap((direction) => aclsByName(network.acls).get(name)?.[direction] ?? []))
       for (const subject of [...listItems(rule.source), ...listItems(rule.destination)])
@@ -128,7 +125,7 @@ function usedAcls(network: OvnNetwork, options: readonly (string | undefined)[])
   return network.acls.filter(({ name }) => used.has(name));
 }
 
-/** Rules look at what leaves the switch: only there both ends of a packet are known. */
+/** Rules apply to packets that leave the switch: only there are both of their ports known. */
 const RULE = { direction: 'to-lport' } as const;
 
 const portField = (direction: AclDirection): string => (direction === 'ingress' ? 'outport' : 'inport');
@@ -218,7 +215,9 @@ function rangeMatch(field: string, item: string): string {
 
 const NOBODY = '';
 
-/** For an address, a subnet, a range, an address set, a peer, the NICs with an ACL, inside or outside. Undefined: the subject is unknown. */
+/**
+ * For an address, a subnet, a range, an address set, a peer, the NICs with an ACL, inside or outside. Undefined: the subject is unknown.
+ */
 function subjectMatch(
   network: OvnNetwork,
   names: OvnNames,
@@ -244,7 +243,7 @@ function subjectMatch(
   return acl && `${port} == @${names.aclGroup(acl.id)}`;
 }
 
-/** What instances need of their network whatever access lists say, and the answers that rejections cause. */
+/** The traffic that is always allowed: the network's own services, and the replies that reject rules generate. */
 function serviceMatches(network: OvnNetwork, names: OvnNames, subnets: readonly OvnSubnet[]): string[] {
   const [toRouter, fromRouter] = [`outport == "${names.insideRouterPort}"`, `inport == "${names.insideRouterPort}"`];
   const servers = network.uplink === undefined ? [] : ([4, 6] as const).flatMap((family) => nameServers(network, family));

@@ -21,7 +21,7 @@ export interface OvnSubnet {
   readonly subnet: string;
 }
 
-/** As far as the network has the families. */
+/** The subnet of each address family that the network has. */
 export const subnetsOf = (config: OvnNetwork['config']): OvnSubnet[] =>
   ([4, 6] as const).flatMap((family) => {
     const gateway = parseCidr(config[`ipv${family}.address`] ?? '');
@@ -29,7 +29,7 @@ export const subnetsOf = (config: OvnNetwork['config']): OvnSubnet[] =>
     return [{ family, gateway, address: formatIp(gateway.address), subnet: formatCidr(networkOf(gateway)) }];
   });
 
-/** Where an uplink has its gateway: a bridge is it itself. */
+/** The gateway of an uplink. A bridge is its own gateway. */
 export const uplinkGateway = (config: OvnNetwork['config'], family: IpFamily): IpInterface | undefined =>
   parseCidr(config[`ipv${family}.address`] || (config[`ipv${family}.gateway`] ?? ''));
 
@@ -40,7 +40,7 @@ export const outsideAddress = ({ config, uplink }: Pick<OvnNetwork, 'config' | '
   return gateway === undefined || address === undefined ? undefined : { address, prefix: gateway.prefix };
 };
 
-/** From here the controller asks whether members of load balancers work. No instance gets it. */
+/** The source address of the health checks of load balancers. No instance gets it. */
 export const probeAddress = ({ gateway }: OvnSubnet): IpAddress => nthAddress(networkOf(gateway), -2);
 
 export const dnsDomain = (config: OvnNetwork['config']): string => config['dns.domain'] || 'incus';
@@ -64,6 +64,6 @@ export function nameServers({ config, uplink }: Pick<OvnNetwork, 'config' | 'upl
     .map(({ address }) => address);
 }
 
-/** Asked for every interface of large networks: their addresses were checked when they were set. */
+/** Called for every NIC of a large network, so it does not parse the addresses again. */
 export const hasDhcp = (config: OvnNetwork['config'], family: IpFamily): boolean =>
   config[`ipv${family}.address`]?.includes('/') === true && isTrueOrEmpty(config[`ipv${family}.dhcp`]);

@@ -12,7 +12,7 @@ import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-r
 import { parsePorts } from '../addresses/port-ranges.js';
 import { canonicalConfig, canonicalValue } from '../addresses/canonical-values.js';
 
-/** Addresses that the router hands to instances: forwards to one, load balancers to several. */
+/** The OVN load balancers that implement a network's forwards and load balancers. */
 export const balancerRows = (network: OvnNetwork, names: OvnNames): WantedRow[] => [
   ...network.forwards.flatMap((forward) => forwardRows(network, names, forward)),
   ...network.loadBalancers.flatMap((balancer) => loadBalancerRows(network, names, balancer)),
@@ -69,7 +69,7 @@ function loadBalancerRows(network: OvnNetwork, names: OvnNames, balancer: OvnLoa
   });
 }
 
-/** By listening address and port, the places that share its connections. */
+/** The backends of each listen address and port. */
 export function balancerTargets({ listenAddress, backends, ports }: OvnLoadBalancer, protocol: string): Record<string, string> {
   const targets: Record<string, string> = {};
   const byName = new Map(backends.map((backend) => [backend.name, backendPlaces(backend)]));
@@ -82,7 +82,7 @@ export function balancerTargets({ listenAddress, backends, ports }: OvnLoadBalan
   return targets;
 }
 
-/** @param monitors Rows of the southbound database, one for each place that is checked. */
+/** @param monitors Rows of the southbound database, one for each checked backend port. */
 export function healthOf(balancer: OvnLoadBalancer, monitors: readonly OvsdbRow[]): NetworkLoadBalancerState['backend_health'] {
   const keyOf = (row: OvsdbRow): string =>
     `${String(row['protocol'])} ${joinHostPort(canonicalValue(String(row['ip'])), String(row['port']))}`;
@@ -103,10 +103,10 @@ export function healthOf(balancer: OvnLoadBalancer, monitors: readonly OvsdbRow[
   );
 }
 
-/** Address and port that a listen port leads to. @param index Of the listen port in its list. */
+/** The target address and port for a listen port. @param index The position of the listen port in its list. */
 type Places = (listenPort: number, index: number) => string;
 
-/** @param ranges None: the listen ports. Expanded on first use, as a backend may be unused. */
+/** @param ranges The target ports; empty means the listen ports. They are expanded on first use, because a backend may be unused. */
 function placesAt(address: string, ranges: readonly PortRange[]): Places {
   let own: readonly number[] | undefined;
   return (listenPort, index) => {
@@ -130,7 +130,7 @@ const checkOptions = (config: OvnLoadBalancer['config']): Record<string, string>
   success_count: config['healthcheck.success_count'] || '3',
 });
 
-/** Lets health checks find their backends after a port has changed. @param ports All of the network. */
+/** Lets health checks find their backends after a port has changed. @param ports All ports of the network. */
 export const probeRows = (network: OvnNetwork, names: OvnNames, ports: readonly AddressedPort[]): WantedRow[] =>
   network.loadBalancers
     .filter(({ config }) => isTrue(config['healthcheck']))
@@ -144,7 +144,7 @@ export const probeRows = (network: OvnNetwork, names: OvnNames, ports: readonly 
       }));
     });
 
-/** Which port each address is checked through, and from where. */
+/** The logical port and the source address for the health check of each backend. */
 function probed(
   network: Pick<OvnNetwork, 'config'> & { readonly ports: readonly AddressedPort[] },
   backends: OvnLoadBalancer['backends'],

@@ -1,6 +1,6 @@
 const UNITS: Readonly<Record<string, number>> = { h: 3600, m: 60, s: 1, ms: 1e-3, us: 1e-6, µs: 1e-6, ns: 1e-9 };
 
-/** Whole seconds of a duration such as `1h30m`. @returns Undefined for a text that is none. */
+/** Parses a duration such as `1h30m` into whole seconds. @returns Undefined if it is invalid. */
 export function durationSeconds(text: string): number | undefined {
   if (!/^(\d+(\.\d+)?(h|ms|m|s|us|µs|ns))+$/.test(text)) return undefined;
   let seconds = 0;

@@ -3,10 +3,10 @@ import { readFile } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { parseIp, sameIp } from '../addresses/ip-address.js';
 
-/** What a Geneve tunnel adds to each packet, by the family it goes through. */
+/** The overhead of a Geneve tunnel per packet, by the address family of the underlay. */
 const TUNNEL_BYTES = { 4: 58, 6: 78 } as const;
 
-/** The largest packet that fits through the tunnels between members. @param tunnelAddress Of this host. @throws Fault `internal` */
+/** The MTU that fits through the tunnels between members. @param tunnelAddress This host's tunnel address. @throws Fault `internal` */
 export async function tunnelMtu(tunnelAddress: string): Promise<number> {
   const address = parseIp(tunnelAddress);
   const found = Object.entries(networkInterfaces()).find(([, addresses]) =>

@@ -22,12 +22,12 @@ export const ovnNames = (id: number) => {
     peerPort: (network: number): string => `${router}-lrp-peer-net${network}`,
     loadBalancer: (address: string, protocol: string): string => `${prefix}-lb-${address}-${protocol}`,
     port: (instance: string, device: string): string => `${prefix}-instance-${instance}-${device}`,
-    /** Of interfaces of a member that are ports of the network; their names follow. */
+    /** The prefix of the ports for a member's external interfaces. The interface's name follows it. */
     externalPorts: (member: number): string => `${prefix}-external-n${member}-`,
-    /** Of the router, on a transit switch. */
+    /** The router's port on a transit switch. */
     transitPort: (name: string): string => `${router}-lrp-ts-${name}`,
     transitGroup: (name: string): string => `${prefix}-ts-${name}`,
-    /** Of rows without a name. */
+    /** The key of a row that has no name. */
     row: (...parts: readonly (string | number)[]): string => [`net${id}`, ...parts].join('/'),
   };
 };
@@ -55,7 +55,7 @@ const GENERATED: Readonly<Record<string, RegExp>> = {
 /** Whether this program could have chosen the name. */
 export const isGeneratedName = (table: string, name: string): boolean => GENERATED[table]?.test(name) === true;
 
-/** How OVN calls an interface of an instance. */
+/** The name of a NIC's logical switch port. */
 export const portName = (
   network: number,
   nic: { readonly instanceKey: string; readonly device: string; readonly portKey?: string },

@@ -25,7 +25,7 @@ import { macBinding, rowName, type RowName, wantedRow, type WantedRow } from './
 export const namesIn = (rows: readonly WantedRow[], table: string): RowName[] =>
   rows.filter((row) => row.table === table && row.isPart !== true).map(({ key }) => rowName(table, key));
 
-/** Everything the northbound database has of a network. */
+/** All rows of a network in the northbound database. */
 export function networkRows(network: OvnNetwork): WantedRow[] {
   const names = ovnNames(network.id);
   const subnets = subnetsOf(network.config);
@@ -78,7 +78,7 @@ export function networkRows(network: OvnNetwork): WantedRow[] {
   ];
 }
 
-/** The router with its ports, routes, policies and translations of addresses. */
+/** The router with its ports, routes, policies and NAT rules. */
 function routerRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnSubnet[], others: readonly WantedRow[]): WantedRow[] {
   const { config, hwaddr } = network;
   const isL3Only = (family: IpFamily): boolean => isTrue(config[`ipv${family}.l3only`]);
@@ -132,7 +132,7 @@ function routerRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnS
   ];
 }
 
-/** The way to the uplink: a switch with a port that the host connects to it, on the member that is the gateway. */
+/** The connection to the uplink: a switch with a localnet port, which is active on the gateway member. */
 function outsideRows(network: OvnNetwork, names: OvnNames): WantedRow[] {
   const { uplink, config, hwaddr } = network;
   const addresses = ([4, 6] as const).flatMap((family) => outsideAddress(network, family) ?? []);
@@ -167,7 +167,7 @@ function outsideRows(network: OvnNetwork, names: OvnNames): WantedRow[] {
   ];
 }
 
-/** The default route, and the address that the network's instances are seen with. */
+/** The default route and the SNAT rules. */
 function gatewayRows({ uplink, config }: OvnNetwork, names: OvnNames, { address: outside }: IpInterface): WantedRow[] {
   const { family } = outside;
   const gateway = uplinkGateway(uplink?.config ?? {}, family);
@@ -195,7 +195,7 @@ function gatewayRows({ uplink, config }: OvnNetwork, names: OvnNames, { address:
   ];
 }
 
-/** Spreads the gateways of networks over the members, the same way whoever computes it. */
+/** Spreads the gateways of networks over the members. Every member computes the same priorities. */
 function chassisPriority(network: number, member: number): number {
   const mixed = Math.imul(network * 7919 + member, 0x9e3779b1) >>> 0;
   return mixed >>> 17;
@@ -241,7 +241,7 @@ function dhcp6(network: OvnNetwork): Record<string, string> {
   };
 }
 
-/** What the router tells IPv6 hosts. */
+/** The options of the router's IPv6 advertisements. */
 function advertisement(network: OvnNetwork, subnets: readonly OvnSubnet[]): Record<string, string> {
   const { config } = network;
   if (isFalse(config['ipv6.ra']) || !subnets.some(({ family }) => family === 6)) return { send_periodic: 'false' };

@@ -2,24 +2,24 @@ import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 
-/** An OVN network with all that decides how it looks in the northbound database. */
+/** Everything that determines the rows of an OVN network in the northbound database. */
 export interface OvnNetwork {
   readonly id: number;
   readonly config: Readonly<Record<string, string>>;
-  /** The network that leads outside; undefined: none does. */
+  /** Undefined for an isolated network. */
   readonly uplink: OvnUplink | undefined;
   /** MAC address of its router. */
   readonly hwaddr: string;
   readonly ports: readonly OvnPort[];
-  /** Access lists that its ports have, and those that these name. */
+  /** The ACLs that its ports have, and the ACLs that those name. */
   readonly acls: readonly OvnAcl[];
   readonly forwards: readonly OvnForward[];
   readonly loadBalancers: readonly OvnLoadBalancer[];
   readonly peers: readonly OvnPeer[];
   readonly transits: readonly TransitLink[];
-  /** Ports that are interfaces of members, not of instances. */
+  /** The ports for external interfaces of members. */
   readonly externalPorts: readonly string[];
-  /** Members that can be its gateway, as Open vSwitch calls them. */
+  /** The members that can be its gateway, with their chassis names. */
   readonly chassis: readonly { readonly member: number; readonly name: string }[];
 }
 
@@ -35,15 +35,15 @@ export interface OvnUplink {
   readonly config: Readonly<Record<string, string>>;
 }
 
-/** An interface of an instance, with its addresses. */
+/** A NIC with its addresses. */
 export interface OvnPort {
-  /** Of the logical switch port. */
+  /** The name of the logical switch port. */
   readonly name: string;
   readonly dnsName: string;
   readonly hwaddr: string;
   readonly ipv4: string | undefined;
   readonly ipv6: string | undefined;
-  /** Of the device. */
+  /** The options of the device. */
   readonly config: Readonly<Record<string, string>>;
   /** Port of the same instance that carries this one in a VLAN. */
   readonly parent?: string;
@@ -69,31 +69,31 @@ export interface OvnLoadBalancer {
   readonly ports: readonly { readonly protocol: string; readonly listen_port: string; readonly target_backend: readonly string[] }[];
 }
 
-/** Another network that this one reaches without NAT, because both want it. */
+/** A peered network, which this one reaches without NAT. */
 export interface OvnPeer {
   readonly network: number;
   /** Addresses of the other network's router, with their subnets. */
   readonly gateways: readonly string[];
-  /** What else the other network's instances are reached by. */
+  /** The routes of the other network's NICs. */
   readonly routes: readonly string[];
 }
 
-/** A switch that routers of several OVN deployments share, and the databases in which these meet. */
+/** A transit switch that routers of several OVN deployments share, and the interconnection databases that hold it. */
 export interface OvnTransit {
   readonly name: string;
   readonly northbound: OvsdbRemote;
   readonly southbound: OvsdbRemote;
 }
 
-/** A network's place on a transit switch. */
+/** A network's port on a transit switch. */
 export interface TransitLink {
-  /** Of the switch. */
+  /** The name of the switch. */
   readonly name: string;
-  /** What OVN calls this deployment. */
+  /** The name of this deployment's availability zone. */
   readonly zone: string;
-  /** Of the router there, with their subnets. */
+  /** The router's addresses on the switch, in CIDR form. */
   readonly addresses: readonly string[];
-  /** Hosts that pass packets on. */
+  /** The chassis that are gateways to other deployments. */
   readonly gateways: readonly string[];
   /** Given to the port by OVN. */
   readonly tunnelKey?: string | undefined;

@@ -28,7 +28,7 @@ function rowsOf(network: OvnNetwork, names: OvnNames, peer: OvnPeer): WantedRow[
       const hop = { ip_prefix: route, nexthop: formatIp(gateway.address), output_port: port };
       return [wantedRow('Logical_Router_Static_Route', names.row('peer', peer.network, route), hop)];
     }),
-    // Nobody outside can pass for the other network, so that access lists can trust its addresses.
+    // The uplink must not spoof the other network's addresses, because ACLs trust them.
     ...([4, 6] as const).map((family) =>
       policy(
         names,

@@ -8,10 +8,10 @@ import { dnsDomain, hasDhcp } from './ovn-addresses.js';
 import { type RowName, rowName, wantedRow, type WantedRow } from './northbound-rows.js';
 import { limitRows, portSecurity } from './ovn-port-limits.js';
 
-/** More addresses than this in one external route would each need an entry in the router. */
+/** The most addresses of an external route that the router answers for. Each one needs an entry. */
 const PROXIED_MAX = 4096;
 
-/** What of an interface the network has besides its port. */
+/** What a NIC adds to its network besides its port. */
 export interface PortPart {
   /** Networks that are reached through the instance. */
   readonly routes: readonly string[];
@@ -43,7 +43,7 @@ function addressesIn(route: string): string[] {
 
 const NOTHING = ovsdbSet([]);
 
-/** The port of an interface, its name in DNS, and what leads to it. */
+/** The rows of a NIC: its port, its DNS records and its routes. */
 export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
   const names = ovnNames(network.id);
   const { config } = network;
@@ -98,7 +98,7 @@ function dnsRow(key: string, name: string, addresses: readonly string[]): Wanted
   return { ...wantedRow('DNS', key, { records: ovsdbMap({ ...reverse, ...forward }) }), tolerated: { records: ovsdbMap(forward) } };
 }
 
-/** The interface is seen outside with the address of a forward, not with that of its network. */
+/** SNAT rules that give a NIC's outgoing traffic the address of a forward instead of the network's. */
 const externalAddressRows = ({ forwards }: OvnNetwork, names: OvnNames, port: OvnPort): WantedRow[] =>
   (['ipv4', 'ipv6'] as const).flatMap((family) => {
     const [inside, text] = [port[family], port.config[`${family}.address.external`]];
@@ -108,7 +108,7 @@ const externalAddressRows = ({ forwards }: OvnNetwork, names: OvnNames, port: Ov
     return wantedRow('NAT', names.row('snat', port.name, family), { type: 'snat', external_ip: forward.listenAddress, logical_ip: inside });
   });
 
-/** What a network gets with one more port, as additions to the rows that it has. @param network With this port only. */
+/** The rows to add for one more port. @param network The network with only this port. */
 export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
   const names = ovnNames(network.id);
   const rows = portRows(network, port);
@@ -123,7 +123,7 @@ export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] 
     ...rows,
     part('Logical_Switch', names.insideSwitch, { joins: { ports, dns_records: named('DNS'), qos_rules: named('QoS') } }),
     part('Logical_Router', names.router, { joins: { static_routes: named('Logical_Router_Static_Route'), nat: named('NAT') } }),
-    // An access list that nobody had before comes with its rules.
+    // An ACL that no port had before needs its rules, too.
     ...groupRows(network, names).map(({ refs = {}, ...row }): WantedRow => {
       if (row.table !== 'Port_Group') return { ...row, refs };
       const { ports: members = [], ...others } = refs;
@@ -137,7 +137,7 @@ export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] 
   ];
 }
 
-/** Of a port's row, which has `MAC IPv4 IPv6`, and `unknown` beside it where the port is promiscuous. */
+/** Parses the addresses of a port's row: `MAC IPv4 IPv6`, plus `unknown` if the port is promiscuous. */
 export function addressesOf(row: OvsdbRow): Pick<OvnPort, 'ipv4' | 'ipv6'> {
   const [, ...addresses] = (setStrings(row['addresses']).find((text) => text !== 'unknown') ?? '').split(' ');
   const find = (family: IpFamily): string | undefined => addresses.find((address) => address.includes(':') === (family === 6));

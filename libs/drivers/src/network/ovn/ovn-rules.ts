@@ -18,7 +18,7 @@ const addressOrMode = (check: Check): Check => is.optional((value) => (value ===
 
 const duration: Check = (value) => (durationSeconds(value) === undefined ? `time: invalid duration ${quote(value)}` : undefined);
 
-/** Every key of an OVN network apart from those with a name of the user's in them. */
+/** The keys of an OVN network, except those that contain a name of the user's choice. */
 export const OVN_RULES: Readonly<Record<string, Check>> = {
   'bridge.external_interfaces': is.optional(externalInterfaces),
   'bridge.hwaddr': is.optional(is.isMac),
@@ -71,7 +71,7 @@ function ruleOf(key: string): Check | undefined {
 }
 
 /**
- * Checks what a configuration says by itself. Whether its uplink allows it is for those who know the uplink.
+ * Checks a configuration by itself. The daemon checks it against the uplink.
  * @throws Fault `invalid` naming the key, or `not-implemented`.
  */
 export function checkOvnConfig(network: string, config: Config): void {

@@ -29,24 +29,24 @@ const family = (version: 4 | 6): KeyTexts => {
       'auto for a new network',
     ],
     [key('dhcp')]: [`Gives instances ${ip} settings by DHCP.`, '`true`'],
-    [key('l3only')]: [`Gives each instance a ${ip} subnet of its own, so that all traffic passes the router.`, '`false`'],
+    [key('l3only')]: [`Gives each instance an ${ip} subnet of its own, so that all traffic passes the router.`, '`false`'],
     [key('nat')]: [`Lets instances reach other networks with the ${ip} address of the router.`, 'false; true where the address was picked'],
     [key('nat.address')]: ['Address that NAT uses. The uplink must have `ovn.ingress_mode=routed`.', 'that of the router'],
     [`volatile.network.ipv${version}.address`]: undefined,
   };
 };
 
-/** What each key of an OVN network does and what holds while it is not set. Undefined: it is not for users, or not built. */
+/** The description and default of each key of an OVN network. Undefined for keys that are internal or not implemented. */
 export const OVN_TEXTS: KeyTexts = {
   ...Object.fromEntries(SHARED.map((key) => [key, BRIDGE_TEXTS[key]])),
   ...family(4),
   ...family(6),
   'bridge.hwaddr': ['MAC address of the router.', 'chosen by the server'],
-  'bridge.multicast_relay': ['The router passes multicast on between the network and others.', '`false`'],
+  'bridge.multicast_relay': ['The router relays multicast between the network and others.', '`false`'],
   'bridge.multicast_snooping': ['Sends multicast only to instances that have joined its group.', '`false`'],
   'ipv4.dhcp.gateway': ['Gateway that DHCP announces, or `none`.', 'the router'],
-  'bridge.mtu': ['Largest packet, in bytes.', 'what fits through a tunnel between members'],
+  'bridge.mtu': ['MTU, in bytes.', 'what fits through a tunnel between members'],
   'dns.domain': ['Domain of the names of instances.', '`incus`'],
   'dns.mode': ['`managed`: instances are known by their names; `none`: no DNS names.', '`managed`'],
-  network: ['Network that leads outside, of type `bridge` or `physical`; `none` for an isolated network.', 'the only one there is'],
+  network: ['Uplink network, of type `bridge` or `physical`; `none` for an isolated network.', 'the only allowed uplink'],
 };

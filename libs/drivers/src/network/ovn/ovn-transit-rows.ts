@@ -3,7 +3,7 @@ import { rowName, wantedRow, type WantedRow } from './northbound-rows.js';
 import type { OvnNames } from './ovn-names.js';
 import type { OvnNetwork, TransitLink } from './ovn-network.js';
 
-/** The ways from a network's router to the networks of other deployments. OVN adds the routes. */
+/** The rows that connect a network's router to its transit switches. OVN adds the routes. */
 export const transitRows = (network: OvnNetwork, names: OvnNames): WantedRow[] =>
   network.transits.flatMap((link) => rowsOf(network, names, link));
 

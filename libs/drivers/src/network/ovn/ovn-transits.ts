@@ -16,11 +16,11 @@ import { joinTransit, leaveTransit } from './transit-switches.js';
 const COPY_MS = 10_000;
 const LOOK_MS = 100;
 
-/** Places of this deployment's networks on transit switches. */
+/** Manages the ports of this deployment's networks on transit switches. */
 export class OvnTransits {
   private readonly gateways: TransitGateways;
 
-  /** @param onChange The networks that lead to other deployments have to be compared. */
+  /** @param onChange Called when the networks with transit switches have to be applied again. */
   constructor(
     private readonly northbound: Northbound,
     onChange: () => void,
@@ -29,7 +29,7 @@ export class OvnTransits {
     this.gateways = new TransitGateways(onChange);
   }
 
-  /** Makes sure that a network can have its place, before anything is written of it. @throws Fault */
+  /** Reserves a network's addresses on a transit switch, before its peer is stored. @throws Fault */
   async join(network: number, transit: OvnTransit): Promise<void> {
     await this.northbound.use();
     const port = transitSwitchPort(transit.name, this.zone);
@@ -47,13 +47,13 @@ export class OvnTransits {
     }
   }
 
-  /** For others to use the place. What the network itself has of it goes when the network is compared. */
+  /** Frees the addresses for other deployments. The network's own rows are removed when it is next applied. */
   async leave(transit: OvnTransit): Promise<void> {
     await this.northbound.use();
     await leaveTransit(transit, this.zone);
   }
 
-  /** As they are, or as the other deployments will have them. A link that fails is left out, so that the network works without it. */
+  /** The links of a network to its transit switches. A link that fails is left out, so that the network works without it. */
   async linksOf({ id, overlay }: NetworkSpec): Promise<{ readonly links: TransitLink[]; readonly failures: FailedPart[] }> {
     const links: TransitLink[] = [];
     const failures: FailedPart[] = [];
@@ -74,7 +74,7 @@ export class OvnTransits {
     return { links, failures };
   }
 
-  /** A network has gone. */
+  /** Call when a network was deleted. */
   forget(network: number): void {
     this.gateways.follow(network, []);
   }
@@ -83,13 +83,13 @@ export class OvnTransits {
     this.gateways.close();
   }
 
-  /** With what OVN has added to its port. */
+  /** Completes a link with the values that OVN has set on its port. */
   current(own: OwnRows, link: TransitLink): TransitLink {
     const port = own.get('Logical_Switch_Port', transitSwitchPort(link.name, link.zone));
     return { ...link, tunnelKey: mapEntries(port?.['options'])['requested-tnl-key'] };
   }
 
-  /** @param known Used as long as there is nothing better. */
+  /** @param known The gateways to use if the current ones cannot be read. */
   private async gatewaysNow({ name, southbound }: OvnTransit, known: readonly string[]): Promise<readonly string[]> {
     try {
       const gateways = await this.gateways.of(southbound, this.zone);
@@ -100,10 +100,11 @@ export class OvnTransits {
     }
   }
 
-  /** @throws Fault where OVN has no name */
+  /** @throws Fault if the deployment has no availability zone name */
   private get zone(): string {
     const { zone } = this.northbound;
-    if (zone === '') throw new Fault('internal', 'This OVN deployment has no name for others: run "ovn-nbctl set NB_Global . name=NAME"');
+    if (zone === '')
+      throw new Fault('internal', 'This OVN deployment has no availability zone name: run "ovn-nbctl set NB_Global . name=NAME"');
     return zone;
   }
 

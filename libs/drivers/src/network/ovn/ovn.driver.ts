@@ -50,18 +50,18 @@ export interface OvnDriverOptions extends OvnAccess {
 }
 
 /**
- * Networks that OVN spreads over all members.
+ * Runs OVN networks, which span all members.
  *
- * 1. The database of OVN is made to match the specification, whatever it has: create, update and repair are one, and one transaction.
+ * 1. One transaction makes the northbound database match the spec from any state. It serves to create, update and repair a network.
  * 2. Only committed state is written to OVN. A NIC's addresses are stored before its port is written.
- * 3. Rows of others are neither changed nor deleted (`OwnRows`).
- * 4. On this host there is only the way to the uplink. Interfaces are attached with their instance.
+ * 3. Foreign rows are neither changed nor deleted (`OwnRows`).
+ * 4. On this host, the driver only connects the uplink. NICs are attached when their instance starts.
  */
 export class OvnDriver implements NetworkDriver {
   readonly type = 'ovn';
   private readonly northbound: Northbound;
   private readonly activeChassis: ActiveChassis;
-  /** Ways to other OVN deployments. */
+  /** The transit switches to other OVN deployments. */
   readonly transits: OvnTransits;
 
   constructor(private readonly options: OvnDriverOptions) {
@@ -84,7 +84,7 @@ export class OvnDriver implements NetworkDriver {
   }
 
   validateAddresses(): void {
-    // The rules for single keys say it all.
+    // `validate` has already checked the addresses.
   }
 
   async fill(name: string, config: Config, taken: readonly string[] = []): Promise<Config> {
@@ -115,7 +115,7 @@ export class OvnDriver implements NetworkDriver {
       if (isCommitted) await this.dropUplinks();
       if (failed.length > 0) throw new PartlyApplied(failed);
     } catch (error) {
-      // The caller forgets a new network that failed: its rows and its way to the uplink have to be swept.
+      // The caller forgets a new network that failed, so a sweep has to remove its rows and its connection to the uplink.
       this.options.onForeignChange?.();
       throw error;
     }
@@ -173,7 +173,7 @@ export class OvnDriver implements NetworkDriver {
     await this.dropUplinks();
   }
 
-  /** The rules are on port groups: interfaces are not looked at. */
+  /** The rules are on port groups, so no NIC has to be read. */
   async applyAcls(given: NetworkSpec): Promise<boolean> {
     const stored = this.stored(given, []);
     let isThere = false;
@@ -192,7 +192,7 @@ export class OvnDriver implements NetworkDriver {
     return isThere;
   }
 
-  /** Another member becomes the gateway. */
+  /** Withdraws this member as a gateway of the network. A different member takes over. */
   async stop(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
     await this.connectExternal(network, []);
     await this.northbound.changeRows(network.id, (own) => {
@@ -203,7 +203,7 @@ export class OvnDriver implements NetworkDriver {
   }
 
   async rename(): Promise<void> {
-    // Its rows are called by its number.
+    // The rows are named by the network's ID, so nothing changes.
   }
 
   /** For a NIC that is about to be committed. Changes nothing. @throws Fault if its port could not be written now */
@@ -256,7 +256,7 @@ export class OvnDriver implements NetworkDriver {
         isGone: () => !stored.nics().some((one) => portName(given.id, one) === name),
       });
     } catch (error) {
-      // An instance can go while OVN is away: its port goes when the network is compared with the database again.
+      // An instance can be deleted while OVN is unreachable. The next repair of the network removes its port.
       if (!(error instanceof Fault) || error.kind !== 'unavailable') throw error;
       this.options.onForeignChange?.();
     }
@@ -301,7 +301,7 @@ export class OvnDriver implements NetworkDriver {
     };
   }
 
-  /** What OVN found when it last checked the places behind a load balancer. */
+  /** The results of OVN's latest health checks of a load balancer's backends. */
   async backendHealth(balancer: OvnLoadBalancer): Promise<NetworkLoadBalancerState['backend_health']> {
     if (!isTrue(balancer.config['healthcheck'])) return {};
     const { southbound } = await this.openVSwitch.chassis();
@@ -359,7 +359,7 @@ export class OvnDriver implements NetworkDriver {
     for (const link of missing) this.options.warn?.(`Skipping attaching missing external interface ${link} to ${name}`);
   }
 
-  /** Interfaces of this member that are ports of a network. Its tunnels begin at the gateway alone: two of them would be a loop. */
+  /** This member's external interfaces of a network. Only the gateway has the tunnels, because two members with them would form a loop. */
   private async externalOf({ id, name, config }: NetworkSpec): Promise<ExternalInterface[]> {
     const listed = externalInterfacesOf(config['bridge.external_interfaces']);
     if (!hasTunnels(config)) return listed;
@@ -389,7 +389,7 @@ export class OvnDriver implements NetworkDriver {
     return routerMac(this.options.macSeed(), id, config, this.options.macPattern?.(id));
   }
 
-  /** The member that passes on the packets of a network. Empty: none does yet. */
+  /** The host name of the network's gateway. Empty while there is none. */
   private async activeHost(port: string): Promise<string> {
     const { southbound } = await this.openVSwitch.chassis();
     return withOvsdb({ ...this.options.northbound(), addresses: southbound }, async (connection) => {

@@ -4,13 +4,13 @@ import { parseRange } from '../config/network-rules.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
 import type { OvnNetwork } from './ovn-network.js';
 
-/** What is asked for an interface. */
+/** The inputs for choosing a NIC's addresses. */
 export interface WantedAddresses {
   readonly hwaddr: string;
   /** Fixed by the configuration. */
   readonly ipv4: string | undefined;
   readonly ipv6: string | undefined;
-  /** It is to have none at all. */
+  /** The NIC must have no address. */
   readonly isBare: boolean;
   /** The IPv4 address that the cluster's database has for it. */
   readonly stored: string | undefined;
@@ -24,9 +24,8 @@ export interface PortAddresses {
 }
 
 /**
- * The addresses of a network's NICs, in their order: fixed ones as configured, then the stored one, then that of the port, then the first
- * free one. IPv6 addresses are those that hosts give themselves.
- *
+ * Assigns the addresses of a network's NICs. A NIC gets its fixed address, else its stored one, else that of its port, else the first free
+ * one. IPv6 addresses follow from SLAAC.
  * @param nics Those of older instances first: they win where two claim one address, as a copy and its original do.
  * @param inUse IPv4 addresses of all ports in OVN. None of them is given to a different NIC as a free one.
  * @returns Undefined for a NIC when no address is left.
@@ -96,18 +95,18 @@ function withUniqueAddresses(nics: readonly WantedAddresses[]): WantedAddresses[
   return nics.map((nic) => ({ ...nic, ipv4: unique(nic.ipv4), ipv6: unique(nic.ipv6) }));
 }
 
-/** IPv4 addresses as numbers: a large network has many thousands to look at. */
+/** IPv4 addresses as numbers, which is fast enough for the many thousands of a large network. */
 interface AddressRange {
   readonly start: number;
   readonly end: number;
 }
 
-/** @returns NaN, or a number outside of all ranges, for a text that is no address. */
+/** @returns NaN, or a number outside of all ranges, for an invalid address. */
 const ipv4Number = (text: string): number => text.split('.').reduce((value, part) => value * 256 + Number(part), 0);
 
 const ipv4Text = (value: number): string => `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
 
-/** From which instances get IPv4 addresses that they did not ask for. */
+/** The ranges that dynamic IPv4 addresses are taken from. */
 function dynamicRanges(config: OvnNetwork['config']): readonly AddressRange[] {
   const net = parseCidr(config['ipv4.address'] ?? '');
   if (net === undefined) return [];

@@ -7,7 +7,7 @@ const COLUMNS = { Availability_Zone: ['name'], Gateway: ['name', 'availability_z
 /** A database that did not answer is asked again after this time. */
 const RETRY_MS = 60_000;
 
-/** The hosts that pass packets on to other deployments, as `ovn-ic` notes them. Their databases are followed while networks need them. */
+/** Tracks the gateway chassis for other deployments, as `ovn-ic` records them. A database is followed while a network needs it. */
 export class TransitGateways {
   private readonly replicas = new Map<string, OvsdbReplica>();
   /** By network, the databases that it needs. */
@@ -16,10 +16,10 @@ export class TransitGateways {
   private readonly failures = new Map<string, unknown>();
   private retry: NodeJS.Timeout | undefined;
 
-  /** @param onChange Gateways came or went. */
+  /** @param onChange Called when a gateway is added or removed. */
   constructor(private readonly onChange: () => void) {}
 
-  /** From now on a network needs these databases and no others. */
+  /** Sets the databases that a network needs. */
   follow(network: number, remotes: readonly OvsdbRemote[]): void {
     if (remotes.length === 0) this.users.delete(network);
     else this.users.set(network, remotes.map(keyOf));
@@ -31,7 +31,7 @@ export class TransitGateways {
     }
   }
 
-  /** @param zone What OVN calls the deployment. @throws Fault `unavailable` */
+  /** @param zone The name of the deployment's availability zone. @throws Fault `unavailable` */
   async of(remote: OvsdbRemote, zone: string): Promise<string[]> {
     const key = keyOf(remote);
     if (this.failures.has(key)) throw this.failures.get(key);
@@ -59,7 +59,7 @@ export class TransitGateways {
     if (known !== undefined) return known;
     const options = { database: 'OVN_IC_Southbound', tables: COLUMNS, remote: () => remote };
     const replica = followingReplica(options, () => {
-      // Not one that nobody needs any more.
+      // A database that no network needs any more is not retried.
       if (this.replicas.has(key)) this.onChange();
     });
     this.replicas.set(key, replica);

@@ -6,25 +6,26 @@ import { mapEntries, ovsdbMap, ovsdbSet, type OvsdbRow, referredRows } from '../
 import { formatIp, networkOf, parseCidr } from '../addresses/ip-address.js';
 import type { OvnTransit } from './ovn-network.js';
 
-/** This deployment's place on a transit switch. */
+/** This deployment's addresses and gateways on a transit switch. */
 export interface TransitPlace {
-  /** Of the router, with their subnets. */
+  /** The router's addresses, in CIDR form. */
   readonly addresses: readonly string[];
-  /** Hosts that pass packets on to other deployments. */
+  /** The chassis that are gateways to other deployments. */
   readonly gateways: readonly string[];
 }
 
 const NORTHBOUND = 'OVN_IC_Northbound';
 const SOUTHBOUND = 'OVN_IC_Southbound';
-/** Notes at a switch, as Incus has them: both can share one. */
+/** The `external_ids` of a transit switch are the same as in Incus, so that both can share a switch. */
 const MANAGED = 'incus-managed';
 const SUBNETS = ['incus-subnet-ipv4', 'incus-subnet-ipv6'] as const;
 const ALLOCATION = 'incus-allocation-';
 const RETRIES = 10;
 
 /**
- * Takes a place on a transit switch, which is made if need be. Safe to repeat: a deployment keeps its addresses.
- * @param zone What OVN calls this deployment. @throws Fault
+ * Reserves addresses on a transit switch, and creates the switch if needed. Safe to repeat: a deployment keeps its addresses.
+ * @param zone The name of this deployment's availability zone.
+ * @throws Fault
  */
 export async function joinTransit({ name, northbound, southbound }: OvnTransit, zone: string): Promise<TransitPlace> {
   const gateways = await withOvsdb(southbound, (connection) => gatewaysOf(connection, zone));
@@ -35,7 +36,7 @@ export async function joinTransit({ name, northbound, southbound }: OvnTransit, 
     );
   const addresses = await changeSwitch(northbound, name, (known) => {
     const notes = known ?? newSwitch();
-    if (notes[MANAGED] !== 'true') throw conflict(`Transit switch ${quote(name)} belongs to somebody else`);
+    if (notes[MANAGED] !== 'true') throw conflict(`Transit switch ${quote(name)} was not created by Incus`);
     const own = notes[`${ALLOCATION}${zone}`]?.split(',') ?? freeAddresses(name, notes);
     const subnets = SUBNETS.map((key) => notes[key]?.split('/')[1] ?? '');
     return {
@@ -46,7 +47,7 @@ export async function joinTransit({ name, northbound, southbound }: OvnTransit, 
   return { addresses, gateways };
 }
 
-/** Gives the place up. The last one to do so removes the switch. Safe to repeat. */
+/** Frees this deployment's addresses. The last deployment to leave deletes the switch. Safe to repeat. */
 export async function leaveTransit({ name, northbound }: OvnTransit, zone: string): Promise<void> {
   await changeSwitch(northbound, name, (known) => {
     if (known?.[MANAGED] !== 'true' || known[`${ALLOCATION}${zone}`] === undefined) return { notes: known, result: undefined };
@@ -66,7 +67,7 @@ async function gatewaysOf(connection: OvsdbConnection, zone: string): Promise<st
 
 type Notes = Readonly<Record<string, string>>;
 
-/** @param change From what the switch has noted (undefined: there is none) to what it is to have (undefined: it is to go). */
+/** @param change Computes the switch's new `external_ids` from the current ones. Undefined stands for no switch, in both directions. */
 async function changeSwitch<T>(
   remote: OvsdbRemote,
   name: string,
@@ -81,7 +82,7 @@ async function changeSwitch<T>(
       const { notes, result } = change(known);
       if (notes === known) return result;
       const content = notes === undefined ? undefined : { name, external_ids: ovsdbMap(notes) };
-      // Other deployments take places at the same time.
+      // Other deployments may change the switch concurrently.
       const unchanged = { op: 'wait', table: 'Transit_Switch', timeout: 0, where, columns: ['external_ids'], until: '==' };
       const step =
         content === undefined
@@ -100,7 +101,7 @@ async function changeSwitch<T>(
   });
 }
 
-/** With subnets that nothing else uses: link-local ones, and unique local ones. */
+/** A new switch gets subnets that nothing else uses: link-local for IPv4, unique local for IPv6. */
 function newSwitch(): Notes {
   // 169.254.169.0/24 has the addresses of cloud providers' services.
   const third = [randomInt(1, 169), randomInt(170, 255)][randomInt(2)] ?? 1;
@@ -112,7 +113,7 @@ function newSwitch(): Notes {
   };
 }
 
-/** The first of each subnet that no deployment has. */
+/** The first free address of each subnet. */
 function freeAddresses(name: string, notes: Notes): string[] {
   const taken = new Set(Object.entries(notes).flatMap(([key, value]) => (key.startsWith(ALLOCATION) ? value.split(',') : [])));
   return SUBNETS.map((key) => {

@@ -8,7 +8,7 @@ import { interfaceState } from '../links/interface-state.js';
 import { parentInterface } from '../parent/parent.driver.js';
 import type { OvnUplink } from './ovn-network.js';
 
-/** A bridge of Open vSwitch for each uplink, joined to it by a pair of interfaces. */
+/** Each uplink gets an Open vSwitch bridge. A veth pair connects it to an uplink that is a Linux bridge. */
 const bridgeOf = ({ id }: Pick<OvnUplink, 'id'>): string => `incusovn${id}`;
 const BRIDGE = /^incusovn\d+$/;
 
@@ -18,7 +18,7 @@ const isThere = (name: string): Promise<boolean> => isPresent(`/sys/class/net/${
 export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink, owner: BridgeOwner): Promise<void> {
   // An uplink without a parent is an interface itself.
   const name = parentInterface(uplink.config) || uplink.name;
-  // Nothing on this host leads there; others may have it.
+  // This member is not connected to the uplink. Others may be.
   if (name === 'none') return;
   if (!(await isThere(name))) throw invalid(`Interface "${name}" of the uplink network "${uplink.name}" does not exist on this server`);
   if ((await openVSwitch.bridges()).includes(name)) return openVSwitch.mapUplink(uplink.name, name, owner);
@@ -38,7 +38,7 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink,
   const isNew = !(await isThere(outer));
   if (isNew) await ipBatch([`link add ${outer} type veth peer name ${inner}`]);
   const mtu = uplink.config['bridge.mtu'] || (uplink.config['mtu'] ?? '');
-  // They only pass on: the host itself has no address there.
+  // The veth pair only forwards traffic, so the host must have no address on it.
   for (const end of [outer, inner])
     if ((await readSysctl(`net/ipv6/conf/${end}/disable_ipv6`)) !== undefined) await setSysctl(`net/ipv6/conf/${end}/disable_ipv6`, '1');
   await ipBatch([
@@ -50,7 +50,7 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink,
   await openVSwitch.connectUplink(uplink.name, { bridge, name: inner }, owner);
 }
 
-/** Takes down what leads to uplinks that no network needs any more. @param isUsed By the uplink's name. */
+/** Removes the connections to uplinks that no network uses. @param isUsed Gets the uplink's name. */
 export async function disconnectUplinks(openVSwitch: OpenVSwitch, owner: BridgeOwner, isUsed: (uplink: string) => boolean): Promise<void> {
   const { mappings, borrowed } = await openVSwitch.chassis();
   for (const uplink of borrowed) if (!isUsed(uplink)) await openVSwitch.mapUplink(uplink, undefined, owner);

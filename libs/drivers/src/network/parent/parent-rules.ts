@@ -18,7 +18,7 @@ export const isParentNetworkType = (type: string): type is ParentNetworkType => 
 
 const PARENT: Rules = { mtu: is.optional(is.isMtu), parent: is.required(is.isInterfaceName), vlan: is.optional(is.isVlan) };
 
-/** Every key of these networks apart from those with a name of the user's in them. */
+/** The keys of these networks, except those that contain a name of the user's choice. */
 export const PARENT_RULES: Readonly<Record<ParentNetworkType, Rules>> = {
   macvlan: { ...PARENT, gvrp: is.optional(is.isBool) },
   sriov: PARENT,
@@ -37,7 +37,7 @@ export const PARENT_RULES: Readonly<Record<ParentNetworkType, Rules>> = {
     'ipv6.routes': is.optional(is.listOf(is.isIpv6Network)),
     'ipv6.routes.anycast': is.optional(is.isBool),
     'ovn.ingress_mode': is.optional(is.oneOf('l2proxy', 'routed')),
-    // Noted by stock servers; networks that come from them may have it.
+    // Incus writes these keys, so networks that were taken over may have them.
     'volatile.last_state.created': is.optional(is.isBool),
     'volatile.last_state.mtu': is.optional(is.isMtu),
   },

@@ -16,27 +16,27 @@ import { createVlan, isOwnVlan, requireSameVlan } from '../links/vlan-links.js';
 
 type Config = Readonly<Record<string, string>>;
 
-/** What of an interface of the host was changed, to be changed back. */
+/** Records what was changed on an interface of the host, so that it can be restored. */
 interface Changed {
   readonly name: string;
   /** A VLAN that did not exist before. */
   readonly isMade: boolean;
   /** See {@link isOwnVlan}. */
   readonly isMarked?: boolean;
-  /** That it had before; undefined: not changed. */
+  /** The original MTU. Undefined if it was not changed. */
   readonly mtu?: number;
 }
 
 const NOTE = 'parent.json';
 
-/** The interface that such a network is. */
+/** The interface of such a network: its parent, or the VLAN on it. */
 export const parentInterface = ({ parent = '', vlan = '' }: Config): string => (vlan === '' ? parent : vlanInterfaceName(parent, vlan));
 
 /**
- * Networks that are an interface of the host: `physical`, `macvlan` and `sriov`.
+ * Runs networks that are an interface of the host: `physical`, `macvlan` and `sriov`.
  *
- * A `physical` network has its interface for itself, and prepares it: VLAN and MTU are given back when it goes. What is changed
- * stands in the network's folder before it is. The others only name the interface; the devices on it do the rest.
+ * A `physical` network has its interface for itself. It creates the VLAN and sets the MTU, and restores both when it stops. Each change is
+ * recorded in the network's directory before it is made. The other types only name the interface, and their NICs do the rest.
  */
 export class ParentDriver implements NetworkDriver {
   constructor(
@@ -122,7 +122,7 @@ export class ParentDriver implements NetworkDriver {
     await this.giveBack(name);
   }
 
-  /** Whoever gives instances their addresses is outside of this host. */
+  /** Addresses are assigned outside of this host, so there is nothing to reserve. */
   reserve(_network: NetworkSpec, { ipv4, ipv6 }: NicReservation): Promise<ReservedAddresses> {
     return Promise.resolve({ ipv4, ipv6 });
   }
@@ -136,7 +136,7 @@ export class ParentDriver implements NetworkDriver {
     return Promise.resolve([]);
   }
 
-  /** The interface is not on the host while an instance has it, and a VLAN may not be while none does. */
+  /** The interface may be missing: it may have been passed to an instance, or be a VLAN that no NIC has created yet. */
   async state({ config }: Pick<NetworkSpec, 'name' | 'config'>): Promise<NetworkState> {
     const name = parentInterface(config);
     if ((await hostInterfaceType(name)) !== undefined) return interfaceState(name);
@@ -146,7 +146,7 @@ export class ParentDriver implements NetworkDriver {
     };
   }
 
-  /** Safe to repeat, and where nothing was changed. */
+  /** Restores the interface. Safe to repeat, and does nothing if it was not changed. */
   private async giveBack(network: string): Promise<void> {
     if (!(await exists(this.file(network)))) return;
     const changed = await this.changed(network);
