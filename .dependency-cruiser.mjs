@@ -40,6 +40,7 @@ const orders = {
   'libs/drivers/src/storage': 'transport dir btrfs zfs lvm fake',
   'libs/scheduler/src': 'starlark',
 };
+/** @param {[directory: string, order: string]} entry */
 function orderRules([directory, order]) {
   const names = order.split(/\s+/);
   const paths = names.map((name) => `^${directory}/${name}/`);

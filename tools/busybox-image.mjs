@@ -7,6 +7,9 @@ import { chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileS
 import { join } from 'node:path';
 import { packReproducibly } from './images/reproducible-tar.mjs';
 
+/** @type {Record<string, string>} */
+const KERNEL_NAMES = { x64: 'x86_64', arm64: 'aarch64' };
+
 const [target, mode] = process.argv.slice(2);
 if (target === undefined) throw new Error('usage: busybox-image.mjs FOLDER [--fake]');
 const rootfs = join(target, 'tree/rootfs');
@@ -58,7 +61,7 @@ writeFileSync(join(rootfs, 'etc/group'), 'root:x:0:\ntty:x:5:\nnogroup:x:65534:\
 writeFileSync(join(rootfs, 'etc/hostname'), 'busybox\n');
 mkdirSync(join(target, 'tree/templates'), { recursive: true });
 writeFileSync(join(target, 'tree/templates/hostname.tpl'), '{{ container.name }}\n');
-const architecture = { x64: 'x86_64', arm64: 'aarch64' }[process.arch] ?? process.arch;
+const architecture = KERNEL_NAMES[process.arch] ?? process.arch;
 writeFileSync(
   join(target, 'tree/metadata.yaml'),
   JSON.stringify({

@@ -1,7 +1,12 @@
-/** What the project needs of Debian, and how it gets it. Plain Node: runs before anything is installed. */
+/** The Debian packages that the project needs, and how to install or unpack them. Uses only Node, because it runs before `npm ci`. */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+
+/**
+ * @typedef {(text: string) => void} Say Prints a progress message.
+ * @typedef {{ client: string, daemon: string, libraries: string }} StockPrograms `libraries` is a value for LD_LIBRARY_PATH.
+ */
 
 /** To compile native npm packages and our helper. */
 export const BUILD_PACKAGES = ['gcc', 'g++', 'make', 'python3', 'libc6-dev'];
@@ -57,7 +62,9 @@ export const TEST_PACKAGES = [
 
 export const isRoot = () => process.getuid?.() === 0;
 export const isDebian = () => existsSync('/etc/debian_version') && spawnSync('apt-get', ['--version']).status === 0;
+const codename = () => /VERSION_CODENAME=(\w+)/.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? '';
 
+/** @param {readonly string[]} names */
 export function missingPackages(names) {
   const { stdout } = spawnSync('dpkg-query', ['-W', '-f', '${Package} ${db:Status-Abbrev}\n', ...names], { encoding: 'utf8' });
   const installed = new Set(
@@ -69,7 +76,11 @@ export function missingPackages(names) {
   return names.filter((name) => !installed.has(name));
 }
 
-/** Installs what is missing and says so. Nothing is started by it. */
+/**
+ * Installs the missing packages, without starting their services.
+ * @param {readonly string[]} names
+ * @param {Say} say
+ */
 export function ensurePackages(names, say = console.log) {
   const missing = missingPackages(names);
   if (missing.length === 0) return;
@@ -80,8 +91,8 @@ export function ensurePackages(names, say = console.log) {
 }
 
 /**
- * Gives root the ids that unprivileged containers are mapped to, as Debian's own package of Incus does: where newuidmap is
- * installed LXC insists on an entry, so that nobody else is given the same ids.
+ * Gives root the ID range of unprivileged containers, as Debian's Incus package does. If newuidmap is installed, LXC requires this entry.
+ * @param {Say} say
  */
 export function ensureSubordinateIds(say = console.log) {
   for (const file of ['/etc/subuid', '/etc/subgid']) {
@@ -92,6 +103,7 @@ export function ensureSubordinateIds(say = console.log) {
   }
 }
 
+/** @param {readonly string[]} args */
 function apt(args, { quiet = false } = {}) {
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
   const result = spawnSync('apt-get', args, { env, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 });
@@ -99,16 +111,16 @@ function apt(args, { quiet = false } = {}) {
 }
 
 /**
- * The stock client and daemon 6.0 for comparison, unpacked into `cache` and not installed: the machine stays as it is.
- * Undefined where Debian has none for this release.
- * @returns {{ client: string, daemon: string, libraries: string } | undefined}
+ * Unpacks the stock client and daemon 6.0 into `cache`, for comparisons. Nothing is installed.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {StockPrograms | undefined} Undefined if this Debian release does not offer them.
  */
 export function stockIncus(cache, say = console.log) {
   const root = join(cache, 'stock-incus');
   const found = { client: join(root, 'usr/bin/incus'), daemon: join(root, 'usr/libexec/incus/incusd'), libraries: libraryPath(root) };
   if (existsSync(found.client) && existsSync(found.daemon)) return { ...found, libraries: libraryPath(root) };
-  const codename = /VERSION_CODENAME=(\w+)/.exec(readFileSync('/etc/os-release', 'utf8'))?.[1];
-  if (!isRoot() || codename !== 'bookworm') return undefined;
+  if (!isRoot() || codename() !== 'bookworm') return undefined;
   say('Fetching the stock client and daemon from bookworm-backports (unpacked beside the tests, not installed)');
   const packages = ['incus-client', 'incus-base', 'libcowsql0', 'libraft0'];
   if (!unpack(packages, { root, state: join(cache, 'backports'), suites: ['bookworm-backports', 'bookworm'] }, say)) return undefined;
@@ -116,8 +128,10 @@ export function stockIncus(cache, say = console.log) {
 }
 
 /**
- * The program that stock images run in virtual machines, of 6.0. Undefined where it cannot be had.
- * @returns {string | undefined}
+ * Unpacks the stock VM agent 6.0.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {string | undefined} Undefined if the download fails.
  */
 export function stockAgent(cache, say = console.log) {
   const root = join(cache, 'stock-agent');
@@ -127,31 +141,32 @@ export function stockAgent(cache, say = console.log) {
 }
 
 /**
- * The stock client of 7.0 LTS, from trixie-backports. It asks for nothing but a libc, which that of bookworm is new enough for.
- * Undefined where it cannot be had.
- * @returns {string | undefined}
+ * Unpacks the stock client 7.0 LTS from trixie-backports. It needs only libc, and bookworm's is new enough.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {string | undefined} Undefined if it is not available.
  */
 export function stockClient70(cache, say = console.log) {
   const root = join(cache, 'stock-client-7.0');
   const client = join(root, 'usr/bin/incus');
   if (existsSync(client)) return client;
-  const codename = /VERSION_CODENAME=(\w+)/.exec(readFileSync('/etc/os-release', 'utf8'))?.[1];
-  if (!isRoot() || !['bookworm', 'trixie'].includes(codename)) return undefined;
+  if (!isRoot() || !['bookworm', 'trixie'].includes(codename())) return undefined;
   say('Fetching the stock client of 7.0 from trixie-backports (unpacked beside the tests, not installed)');
   const isThere = unpack(['incus-client'], { root, state: join(cache, 'backports-7.0'), suites: ['trixie-backports'] }, say);
   return isThere && spawnSync(client, ['--version']).status === 0 ? client : undefined;
 }
 
 /**
- * LXD 5.0 with its client, for tests that take its data over. Undefined where Debian has none for this release.
- * @returns {{ client: string, daemon: string, libraries: string } | undefined}
+ * Unpacks LXD 5.0 and its client, for the takeover tests.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {StockPrograms | undefined} Undefined if this Debian release does not offer it.
  */
 export function stockLxd(cache, say = console.log) {
   const root = join(cache, 'stock-lxd');
   const [client, daemon] = [join(root, 'usr/bin/lxc'), join(root, 'usr/bin/lxd')];
   if (!existsSync(daemon)) {
-    const codename = /VERSION_CODENAME=(\w+)/.exec(readFileSync('/etc/os-release', 'utf8'))?.[1];
-    if (!isRoot() || codename !== 'bookworm') return undefined;
+    if (!isRoot() || codename() !== 'bookworm') return undefined;
     say('Fetching LXD from bookworm (unpacked beside the tests, not installed)');
     const packages = ['lxd', 'lxd-client', 'libraft2', 'libdqlite0'];
     if (!unpack(packages, { root, state: join(cache, 'lxd'), suites: ['bookworm'] }, say)) return undefined;
@@ -161,11 +176,14 @@ export function stockLxd(cache, say = console.log) {
 
 /**
  * The QEMU of a newer Debian, with its libraries, for x86_64 and arm64 guests. Firmware stays that of this machine.
- * @param {string} cache @param {string} suite
+ * @param {string} cache
+ * @param {string} suite
+ * @param {Say} say
  * @returns {string | undefined} A directory with its programs, for the front of PATH.
  */
 export function newerQemu(cache, suite, say = console.log) {
-  const [root, programs, state] = ['root', 'bin', 'apt'].map((name) => join(cache, `qemu-${suite}`, name));
+  const base = join(cache, `qemu-${suite}`);
+  const [root, programs, state] = [join(base, 'root'), join(base, 'bin'), join(base, 'apt')];
   if (existsSync(join(programs, 'qemu-system-x86_64'))) return programs;
   say(`Fetching QEMU from ${suite} (unpacked beside the tests, not installed)`);
   const packages = ['qemu-system-x86', 'qemu-system-arm', 'qemu-utils', 'qemu-system-modules-spice'];
@@ -183,10 +201,12 @@ export function newerQemu(cache, suite, say = console.log) {
 }
 
 /**
- * Unpacks packages of other suites below `root`, with apt's lists and downloads in `state`: the machine's own stay as they are.
- * The first suite is preferred. @returns Whether all of them could be had.
- * @param {string[]} packages
- * @param {{ root: string, state: string, suites: string[], architecture?: string, withDependencies?: boolean }} place
+ * Unpacks packages of other suites below `root`, preferring the first suite. apt keeps its lists and downloads in `state`, so the host's
+ * own stay unchanged.
+ * @param {readonly string[]} packages
+ * @param {{ root: string, state: string, suites: [string, ...string[]], architecture?: string, withDependencies?: boolean }} place
+ * @param {Say} say
+ * @returns {boolean} Whether all packages were downloaded.
  */
 export function unpack(packages, { root, state, suites, architecture, withDependencies = false }, say) {
   mkdirSync(join(state, 'lists/partial'), { recursive: true });
@@ -205,6 +225,7 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
       : {}),
   };
   const options = Object.entries(settings).flatMap(([key, value]) => ['-o', `${key}=${value}`]);
+  /** @param {readonly string[]} args */
   const get = (args) => spawnSync('apt-get', [...options, '-q', ...args], { cwd: join(state, 'debs'), encoding: 'utf8' });
   get(['update']);
   for (const name of packages) {
@@ -215,17 +236,19 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
       name,
     ]);
     if (result.status !== 0) {
-      say(`The stock packages cannot be had: ${result.stderr.trim().split('\n').at(-1)}`);
+      say(`Could not download the stock packages: ${result.stderr.trim().split('\n').at(-1)}`);
       rmSync(root, { recursive: true, force: true });
       return false;
     }
   }
   mkdirSync(root, { recursive: true });
-  const isWanted = (name) => name.endsWith('.deb') && (withDependencies || packages.includes(name.split('_')[0]));
+  /** @param {string} name */
+  const isWanted = (name) => name.endsWith('.deb') && (withDependencies || packages.includes(name.replace(/_.*/, '')));
   for (const deb of readdirSync(join(state, 'debs')).filter(isWanted)) spawnSync('dpkg-deb', ['-x', join(state, 'debs', deb), root]);
   return true;
 }
 
+/** @param {string} root */
 function libraryPath(root) {
   const base = join(root, 'usr/lib');
   return existsSync(base)
@@ -236,14 +259,15 @@ function libraryPath(root) {
     : '';
 }
 
-/** The mirror this machine uses, so that a machine with only a local one works as well. */
+/** The host's own mirror, which may be the only one that it can reach. */
 function debianMirror() {
   for (const file of ['/etc/apt/sources.list', ...listFiles('/etc/apt/sources.list.d')]) {
     if (!existsSync(file)) continue;
     const match = /(?:^URIs:\s*|^deb\s+(?:\[[^\]]*\]\s+)?)(\S+\/debian)\/?(?:\s|$)/m.exec(readFileSync(file, 'utf8'));
-    if (match !== null) return match[1];
+    if (match?.[1] !== undefined) return match[1];
   }
   return 'http://deb.debian.org/debian';
 }
 
+/** @param {string} folder */
 const listFiles = (folder) => (existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : []);

@@ -6,7 +6,7 @@
  *   disk             raw, 24 MB, boots by UEFI without Secure Boot; its file system is /disk in the guest
  *   image            unified image for `incus image import`
  *   metadata, rootfs the same as a split image
- *   agents           folder with the stock agent, as INCUS_AGENT_PATH has it
+ *   agents           directory with the stock agent, as INCUS_AGENT_PATH has it
  *
  * Needs the packages in VIRTUAL_MACHINE_PACKAGES of debian.mjs, and Debian's mirror the first time.
  */
@@ -23,11 +23,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { stockAgent, unpack as unpackForeign } from './debian.mjs';
 import { packReproducibly } from './images/reproducible-tar.mjs';
 
-/** Higher whenever the result changes. */
+/** Raise this whenever the result changes. */
 const RECIPE = 3;
 const MODULES = [
   ...['virtio_pci', 'virtio_blk', 'virtio_net', 'virtio_console', 'virtio_scsi', 'virtio_rng', 'virtio_balloon', 'virtio_input'],
@@ -43,6 +43,7 @@ const target =
   process.argv.slice(2).find((word) => word !== '--arm64') ?? join(cache, `virtual-machine${isArm ? '-arm64' : ''}-r${RECIPE}`);
 const record = join(target, 'files.json');
 
+/** @param {string} program @param {...string} args */
 const run = (program, ...args) => execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], maxBuffer: 1 << 26 });
 
 if (!existsSync(record)) {
@@ -58,17 +59,11 @@ if (!existsSync(record)) {
 }
 console.log(readFileSync(record, 'utf8').trim());
 
+/** @param {string} work */
 function make(work) {
   const packages = isArm ? unpackArm(work) : unpack(work, [kernelPackage(), 'systemd-boot-efi']);
   const kernel = join(work, 'vmlinuz');
-  copyFileSync(
-    join(
-      packages,
-      'boot',
-      readdirSync(join(packages, 'boot')).find((name) => name.startsWith('vmlinuz-')),
-    ),
-    kernel,
-  );
+  copyFileSync(fileIn(join(packages, 'boot'), 'vmlinuz-'), kernel);
   const initrd = makeInitrd(work, packages);
   const loaders = join(packages, 'usr/lib/systemd/boot/efi');
   const boot = isArm
@@ -104,14 +99,26 @@ function make(work) {
   writeFileSync(join(work, 'files.json'), `${JSON.stringify({ ...paths, commandLine: COMMAND_LINE })}\n`);
 }
 
-/** What the package of the current kernel depends on. */
+/** @param {string} directory @param {string} prefix @returns The path of the first file whose name starts with `prefix`. */
+function fileIn(directory, prefix = '') {
+  const name = readdirSync(directory).find((each) => each.startsWith(prefix));
+  if (name === undefined) throw new Error(`${directory}/${prefix}* is missing`);
+  return join(directory, name);
+}
+
+/** The name of the current kernel's package, which the metapackage depends on. */
 function kernelPackage() {
   const match = /Depends: (linux-image-[\w.+-]+)/.exec(run('apt-cache', 'depends', 'linux-image-amd64'));
-  if (match === null) throw new Error('apt knows no kernel: run apt-get update');
+  if (match?.[1] === undefined) throw new Error('apt knows no kernel: run apt-get update');
   return match[1];
 }
 
-/** Without installing them. @returns The folder they are in. */
+/**
+ * Unpacks packages without installing them.
+ * @param {string} work
+ * @param {readonly string[]} packages
+ * @returns The directory with their files.
+ */
 function unpack(work, packages) {
   const debs = join(work, 'debs');
   mkdirSync(debs);
@@ -125,22 +132,30 @@ function unpack(work, packages) {
   return tree;
 }
 
-/** @returns The folder with the packages for arm64. */
+/**
+ * @param {string} work
+ * @returns The directory with the packages for arm64.
+ */
 function unpackArm(work) {
   const [root, state] = [join(work, 'packages'), join(work, 'apt')];
+  /** @param {readonly string[]} names @param {string} suite */
   const fetch = (names, suite) => {
     if (!unpackForeign(names, { root, state, suites: [suite], architecture: 'arm64' }, console.error))
       throw new Error(`no ${names} for arm64`);
   };
   fetch(['linux-image-arm64', 'systemd-boot-efi', 'busybox-static'], 'bookworm');
-  const current = readdirSync(join(state, 'debs')).find((name) => name.startsWith('linux-image-arm64_'));
-  fetch([run('dpkg-deb', '--field', join(state, 'debs', current), 'Depends').split(' ')[0]], 'bookworm');
+  const current = fileIn(join(state, 'debs'), 'linux-image-arm64_');
+  fetch([run('dpkg-deb', '--field', current, 'Depends').replace(/\s.*/s, '')], 'bookworm');
   fetch(['incus-agent'], 'bookworm-backports');
   rmSync(state, { recursive: true });
   return root;
 }
 
-/** BusyBox, the modules above with what they need, and virtual-machine-init.sh as the first process. */
+/**
+ * BusyBox, the modules above with what they need, and virtual-machine-init.sh as the first process.
+ * @param {string} work
+ * @param {string} packages
+ */
 function makeInitrd(work, packages) {
   const root = join(work, 'root');
   for (const folder of ['bin', 'dev', 'etc', 'mnt', 'proc', 'sys', 'tmp', 'usr/share/udhcpc'])
@@ -148,11 +163,11 @@ function makeInitrd(work, packages) {
   const busybox = ['/bin/busybox', '/usr/bin/busybox'].map((path) => (isArm ? join(packages, path) : path)).find(existsSync);
   if (busybox === undefined) throw new Error('busybox is not installed');
   copyFileSync(busybox, join(root, 'bin/busybox'));
-  const version = readdirSync(join(packages, 'lib/modules'))[0];
+  const version = basename(fileIn(join(packages, 'lib/modules')));
   run('depmod', '-b', packages, version);
   for (const module of MODULES) {
     const needed = run('modprobe', '-d', packages, '-S', version, '--show-depends', module);
-    for (const [, file] of needed.matchAll(/^insmod (\S+)/gm)) {
+    for (const [, file = ''] of needed.matchAll(/^insmod (\S+)/gm)) {
       const copy = join(root, file.slice(packages.length));
       mkdirSync(dirname(copy), { recursive: true });
       copyFileSync(file, copy);
@@ -173,7 +188,12 @@ function makeInitrd(work, packages) {
   return initrd;
 }
 
-/** Debian's objcopy for x86 cannot write programs for arm64. @returns The folder with the files of the disk. */
+/**
+ * Uses a boot loader, because Debian's objcopy for x86 cannot write arm64 programs.
+ * @param {string} work
+ * @param {{ kernel: string, initrd: string, loader: string }} files
+ * @returns The directory with the files of the disk.
+ */
 function withBootLoader(work, { kernel, initrd, loader }) {
   const boot = join(work, 'boot');
   for (const folder of ['EFI/BOOT', 'loader/entries']) mkdirSync(join(boot, folder), { recursive: true });
@@ -182,9 +202,15 @@ function withBootLoader(work, { kernel, initrd, loader }) {
   return boot;
 }
 
-/** Kernel, initrd and command line in one program for UEFI. @returns The folder with the files of the disk. */
+/**
+ * Kernel, initrd and command line in one program for UEFI.
+ * @param {string} work
+ * @param {{ kernel: string, initrd: string, stub: string }} files
+ * @returns The directory with the files of the disk.
+ */
 function asOneProgram(work, { kernel, initrd, stub }) {
   writeFileSync(join(work, 'cmdline'), COMMAND_LINE);
+  /** @type {[name: string, file: string, address: number][]} */
   const sections = [
     ['.osrel', '/etc/os-release', 0x20000],
     ['.cmdline', join(work, 'cmdline'), 0x30000],
@@ -204,10 +230,14 @@ function asOneProgram(work, { kernel, initrd, stub }) {
   return boot;
 }
 
-/** One FAT file system, without partitions. */
+/**
+ * One FAT file system, without partitions.
+ * @param {string} work
+ * @param {string} boot
+ */
 function makeDisk(work, boot) {
   const disk = join(work, 'disk.img');
-  const bytes = readdirSync(boot, { recursive: true }).reduce((sum, name) => sum + statSync(join(boot, name)).size, 0);
+  const bytes = readdirSync(boot, { recursive: true, encoding: 'utf8' }).reduce((sum, name) => sum + statSync(join(boot, name)).size, 0);
   run('truncate', '-s', `${Math.ceil(bytes / 2 ** 20) + 8}M`, disk);
   run('mkfs.vfat', '-n', 'GUEST', disk);
   run('mcopy', '-s', '-i', disk, ...readdirSync(boot).map((name) => join(boot, name)), '::/');

@@ -1,11 +1,13 @@
-/** What a server costs that has nothing to do, and what a small change writes to its disk. */
+/** Measures the CPU time of an idle server, and how much a small change writes to its disk. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** Processor time of all threads, in nanoseconds. */
+/**
+ * The CPU time of all threads, in nanoseconds.
+ * @param {number} pid
+ */
 function processorTime(pid) {
   return readdirSync(`/proc/${pid}/task`).reduce(
     (sum, thread) => sum + Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0]),
@@ -13,15 +15,18 @@ function processorTime(pid) {
   );
 }
 
-/** In percent of one core, for all of them over the same time. @param pids Daemons that have nothing to do. */
+/**
+ * Measures each process over the same interval, in percent of one core.
+ * @param {readonly number[]} pids Idle daemons.
+ */
 export async function processorAtRest(pids, { settleMs = 25_000, measureMs = 30_000 } = {}) {
   await pause(settleMs);
-  const before = pids.map(processorTime);
+  const starts = pids.map((pid) => ({ pid, before: processorTime(pid) }));
   await pause(measureMs);
-  return pids.map((pid, at) => ((processorTime(pid) - before[at]) / 1e6 / measureMs) * 100);
+  return starts.map(({ pid, before }) => ((processorTime(pid) - before) / 1e6 / measureMs) * 100);
 }
 
-/** A disk of its own, in memory: what the kernel counts there is what a real one would have to write. */
+/** A loop device in memory. The kernel's counters show how much a real disk would have to write. */
 export class CountedDisk {
   constructor() {
     this.folder = mkdtempSync('/dev/shm/incus-bench-');
@@ -46,7 +51,12 @@ export class CountedDisk {
   }
 }
 
-/** @returns kB that reach the disk for each change. */
+/**
+ * @param {CountedDisk} disk
+ * @param {{ name: string, call(method: string, path: string, body?: unknown): Promise<{ status_code: number, error: string }> }} daemon
+ * @param {number} clients
+ * @returns kB that reach the disk for each change.
+ */
 export async function writtenPerChange(disk, daemon, clients, changes = 400) {
   const names = Array.from({ length: clients }, (_, at) => `client${at}`);
   for (const name of names) await daemon.call('POST', '/1.0/profiles', { name });
@@ -64,6 +74,7 @@ export async function writtenPerChange(disk, daemon, clients, changes = 400) {
   return written / changes / 1000;
 }
 
+/** @param {string} program @param {...string} args */
 function run(program, ...args) {
   const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8' });
   if (status !== 0) throw new Error(`${program}: ${stderr}`);

@@ -6,6 +6,7 @@
  * (`bench:storage`), the replicated store (`bench:store`) and clusters (`bench:cluster`), half an hour in all.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { cpus, release, tmpdir } from 'node:os';
@@ -14,6 +15,16 @@ import { parseArgs, promisify } from 'node:util';
 import { WebSocket } from 'ws';
 import { stockIncus } from '../../tools/debian.mjs';
 import { CountedDisk, processorAtRest, writtenPerChange } from './rest.mjs';
+
+/**
+ * @import { Instance } from '@incus/api/instances/instance.js'
+ * @import { StockPrograms } from '../../tools/debian.mjs'
+ */
+
+/**
+ * @template Metadata
+ * @typedef {{ type: string, status_code: number, error: string, operation: string, metadata: Metadata }} Reply
+ */
 
 const root = join(import.meta.dirname, '../..');
 const { values: flags } = parseArgs({
@@ -30,13 +41,19 @@ const SECTIONS = ['start', 'rest', 'client', 'tiny', 'create', 'exec', 'files', 
 const sections = chosenSections();
 const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
 const other = flags.against === undefined ? stockDaemon() : checkout(resolve(flags.against));
+/** @type {{ label: string, unit: string, ours: number, theirs: number | undefined, target: string }[]} */
 const results = [];
 
 class Daemon {
+  /** @type {import('node:child_process').ChildProcess | undefined} */
+  #process;
+
+  /** @param {string} name @param {string} program @param {string} client @param {string} libraries @param {string} subnet */
   constructor(name, program, client, libraries, subnet, dir = mkdtempSync(join(tmpdir(), `incus-bench-${name}-`))) {
     this.name = name;
     this.program = program;
     this.client = client;
+    /** @type {NodeJS.ProcessEnv} */
     this.environment = { ...process.env, ...(libraries === '' ? {} : { LD_LIBRARY_PATH: libraries }) };
     delete this.environment.NODE_EXTRA_CA_CERTS;
     this.dir = dir;
@@ -50,7 +67,7 @@ class Daemon {
   async start() {
     const started = performance.now();
     const log = openSync(join(this.dir, 'out'), 'a');
-    this.process = spawn(this.program, ['--logfile', join(this.dir, 'log')], {
+    this.#process = spawn(this.program, ['--logfile', join(this.dir, 'log')], {
       env: { ...this.environment, INCUS_DIR: this.dir },
       stdio: ['ignore', log, log],
     });
@@ -65,24 +82,42 @@ class Daemon {
   }
 
   async stop() {
-    const gone = new Promise((resolve) => this.process.once('exit', resolve));
-    this.process.kill('SIGTERM');
+    const running = this.#process;
+    if (running === undefined) return;
+    const gone = once(running, 'exit');
+    running.kill('SIGTERM');
     await gone;
+    this.#process = undefined;
+  }
+
+  get pid() {
+    const pid = this.#process?.pid;
+    if (pid === undefined) throw new Error(`The daemon "${this.name}" is not running`);
+    return pid;
   }
 
   rssMiB() {
-    return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.process.pid}/status`, 'utf8'))[1]) / 1024;
+    return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.pid}/status`, 'utf8'))?.[1]) / 1024;
   }
 
+  /**
+   * @template [Metadata=unknown]
+   * @param {string} method
+   * @param {string} path
+   * @param {unknown} [body]
+   * @param {Agent} [agent]
+   * @returns {Promise<Reply<Metadata>>} A body that is not JSON is returned as `metadata`.
+   */
   call(method, path, body, agent) {
     return new Promise((resolve, reject) => {
       const outgoing = request({ socketPath: this.socket, method, path, agent, headers: { host: 'unix.socket' } }, (response) => {
+        /** @type {Buffer[]} */
         const chunks = [];
         response.on('data', (chunk) => chunks.push(chunk));
         response.once('end', () => {
           const buffer = Buffer.concat(chunks);
           try {
-            resolve(response.headers['content-type']?.includes('json') ? JSON.parse(buffer.toString()) : buffer);
+            resolve(response.headers['content-type']?.includes('json') ? JSON.parse(buffer.toString()) : { metadata: buffer });
           } catch (error) {
             reject(error);
           }
@@ -94,14 +129,23 @@ class Daemon {
     });
   }
 
+  /**
+   * @template [Metadata=unknown]
+   * @param {string} method
+   * @param {string} path
+   * @param {unknown} [body]
+   * @returns {Promise<{ metadata: Metadata }>} The finished operation.
+   */
   async operation(method, path, body) {
     const started = await this.call(method, path, body);
     if (started.type === 'error') throw new Error(`${this.name}: ${method} ${path}: ${started.error}`);
+    /** @type {Reply<{ metadata: Metadata }>} */
     const done = await this.call('GET', `${started.operation}/wait`);
     if (done.type === 'error') throw new Error(`${this.name}: ${method} ${path}: ${done.error}`);
     return done.metadata;
   }
 
+  /** @param {readonly string[]} args */
   incus(args) {
     const environment = { ...this.environment, INCUS_DIR: this.dir, INCUS_CONF: join(this.dir, 'conf') };
     return promisify(execFile)(this.client, args, { env: environment, maxBuffer: 1 << 28 });
@@ -120,12 +164,15 @@ class Daemon {
     });
   }
 
+  /** @param {string} path @param {string} alias */
   async importImage(path, alias) {
+    /** @type {{ metadata: { fingerprint: string } }} */
     const { metadata } = await this.operation('POST', '/1.0/images', readFileSync(path));
     await this.call('POST', '/1.0/images/aliases', { name: alias, target: metadata.fingerprint });
   }
 
   async clear() {
+    /** @type {Reply<Instance[]>} */
     const { metadata } = await this.call('GET', '/1.0/instances?recursion=1');
     for (const instance of metadata) {
       if (instance.status !== 'Stopped')
@@ -136,7 +183,9 @@ class Daemon {
 
   async dispose() {
     await this.clear();
-    for (const url of (await this.call('GET', '/1.0/images')).metadata) await this.operation('DELETE', url);
+    /** @type {Reply<string[]>} */
+    const images = await this.call('GET', '/1.0/images');
+    for (const url of images.metadata) await this.operation('DELETE', url);
     await this.call('PUT', '/1.0/profiles/default', { config: {}, devices: {} });
     await this.call('DELETE', `/1.0/networks/${this.bridge}`);
     await this.call('DELETE', '/1.0/storage-pools/default');
@@ -146,24 +195,39 @@ class Daemon {
   }
 }
 
-const median = (values) => [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)];
+/** @param {readonly number[]} values */
+const median = (values) => [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
 
+/** @param {() => Promise<unknown>} work */
 async function timed(work) {
   const started = performance.now();
   await work();
   return performance.now() - started;
 }
 
-/** The two take turns, so that what else the machine does hits both, and in turn begin: whoever is first after other work is slower. */
+/**
+ * Measures the daemons in turns, so that background load affects both. They also take turns going first, because the first is slower.
+ * @param {string} label
+ * @param {string} unit
+ * @param {number} rounds
+ * @param {(daemon: Daemon, round: number) => Promise<number>} measure
+ * @param {string} [target]
+ */
 async function compare(label, unit, rounds, measure, target) {
+  /** @type {number[][]} */
   const values = daemons.map(() => []);
   for (let round = 0; round < rounds; round++)
     for (const daemon of round % 2 === 0 ? daemons : daemons.toReversed())
-      values[daemons.indexOf(daemon)].push(await measure(daemon, round));
+      values[daemons.indexOf(daemon)]?.push(await measure(daemon, round));
   record(label, unit, values.map(median), target);
 }
 
-function record(label, unit, [ours, theirs], target = '') {
+/**
+ * @param {string} label
+ * @param {string} unit
+ * @param {readonly number[]} values Ours, then the other daemon's if there is one.
+ */
+function record(label, unit, [ours = NaN, theirs], target = '') {
   results.push({ label, unit, ours, theirs, target });
   const ratio = theirs === undefined ? '' : ` = ${(ours / theirs).toFixed(2)}x`;
   console.log(`${label}: ${ours.toFixed(1)} ${unit}${theirs === undefined ? '' : ` against ${theirs.toFixed(1)}`}${ratio} ${target}`);
@@ -189,6 +253,7 @@ function stockDaemon() {
     : stockIncus(cache);
 }
 
+/** @param {string} folder @returns {StockPrograms} */
 function checkout(folder) {
   return { client: join(folder, 'bin/incus'), daemon: join(folder, 'bin/incusd'), libraries: '' };
 }
@@ -231,11 +296,9 @@ async function start() {
     'daemon start to ready',
     'ms',
     5,
-    async (daemon) => {
+    async (daemon, round) => {
       const time = await daemon.start();
-      if (daemon.starts === undefined) daemon.starts = 0;
-      daemon.starts++;
-      if (daemon.starts < 5) await daemon.stop();
+      if (round < 4) await daemon.stop();
       return time;
     },
     '≤ 400 ms',
@@ -244,7 +307,11 @@ async function start() {
   await compare('GET /1.0, 16 clients', '/s', 5, (daemon) => perSecond(daemon, 16), '≥ 1x');
 }
 
-/** Requests answered to so many clients, each on a connection of its own. */
+/**
+ * Counts the requests answered per second. Each client has its own connection.
+ * @param {Daemon} daemon
+ * @param {number} clients
+ */
 async function perSecond(daemon, clients, durationMs = 1000) {
   const until = performance.now() + durationMs;
   const counts = Array.from({ length: clients }, async () => {
@@ -258,29 +325,22 @@ async function perSecond(daemon, clients, durationMs = 1000) {
 }
 
 async function rest() {
-  const percents = await processorAtRest(daemons.map((daemon) => daemon.process.pid));
+  const percents = await processorAtRest(daemons.map((daemon) => daemon.pid));
   record('processor at rest', '%', percents, '≤ 0.1 %');
   const resident = daemons.map((daemon) => daemon.rssMiB());
   record('daemon RSS, at rest', 'MiB', resident, '≤ 80 MiB');
-  const written = [];
+  const [alone, together] = [/** @type {number[]} */ ([]), /** @type {number[]} */ ([])];
   for (const { name, program, client, environment } of daemons) {
     const disk = new CountedDisk();
     const daemon = new Daemon(name, program, client, environment.LD_LIBRARY_PATH ?? '', '10.119.3', disk.mount);
     await daemon.start();
-    written.push([await writtenPerChange(disk, daemon, 1), await writtenPerChange(disk, daemon, 16)]);
+    alone.push(await writtenPerChange(disk, daemon, 1));
+    together.push(await writtenPerChange(disk, daemon, 16));
     await daemon.stop();
     disk.dispose();
   }
-  for (const [at, label, target] of [
-    [0, 'written to disk for a profile change, one client', '≤ 15 kB'],
-    [1, 'written to disk for a profile change, 16 clients', '≤ 10 kB'],
-  ])
-    record(
-      label,
-      'kB',
-      written.map((sizes) => sizes[at]),
-      target,
-    );
+  record('written to disk for a profile change, one client', 'kB', alone, '≤ 15 kB');
+  record('written to disk for a profile change, 16 clients', 'kB', together, '≤ 10 kB');
 }
 
 async function importTinyImage() {
@@ -348,9 +408,11 @@ async function fullImage() {
   await lifeCycle('full Debian', 'full', 5, ['≤ 0.1x', '≤ 0.7x', '≤ 0.7x']);
 }
 
+/** @param {string} label @param {string} alias @param {number} rounds @param {[launch: string, stop: string, remove: string]} targets */
 async function lifeCycle(label, alias, rounds, targets) {
   // The first launch unpacks the image; what follows is what a fleet sees.
   for (const daemon of daemons) await daemon.operation('POST', '/1.0/instances', { name: 'warm', source: { type: 'image', alias } });
+  /** @param {number} round */
   const name = (round) => `l${round}`;
   await compare(
     `launch, ${label}`,
@@ -381,6 +443,7 @@ async function lifeCycle(label, alias, rounds, targets) {
   for (const daemon of daemons) await daemon.clear();
 }
 
+/** @param {number} count */
 async function lists(count) {
   for (const daemon of daemons)
     for (let index = 0; index < count; index += 10) {
@@ -420,6 +483,7 @@ async function lists(count) {
   for (const daemon of daemons) await daemon.clear();
 }
 
+/** @param {Daemon} daemon @param {readonly string[]} args @returns {Promise<void>} */
 function throughput(daemon, args) {
   return new Promise((resolve, reject) => {
     const child = spawn(daemon.client, args, {
@@ -430,10 +494,14 @@ function throughput(daemon, args) {
   });
 }
 
-/** From the request that changes a profile to its lifecycle event. */
+/**
+ * From the request that changes a profile to its lifecycle event.
+ * @param {Daemon} daemon
+ */
 async function eventLatency(daemon) {
   const socket = new WebSocket(`ws+unix://${daemon.socket}:/1.0/events?type=lifecycle`);
   await new Promise((resolve) => socket.once('open', resolve));
+  /** @type {Promise<number>} */
   const arrived = new Promise((resolve) => socket.once('message', () => resolve(performance.now())));
   const started = performance.now();
   await daemon.call('PATCH', '/1.0/profiles/default', { description: String(started) });
@@ -461,6 +529,7 @@ ${rows.join('\n')}
   spawnSync(process.execPath, [join(root, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
 }
 
+/** @param {number} value */
 function format(value) {
   return value < 10 ? value.toFixed(2) : value < 100 ? value.toFixed(1) : value.toFixed(0);
 }

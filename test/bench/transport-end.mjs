@@ -1,35 +1,58 @@
-/** One end of the transport benchmark; run on its own it is the far one and answers everything. */
+/** One end of the transport benchmark. As a child process or worker, it is the far end and answers every message. */
 import { X509Certificate } from 'node:crypto';
 import { parentPort } from 'node:worker_threads';
 import { selfSignedCertificate } from '../../libs/client/dist/self-signed.js';
+import { memberId } from '../../libs/cluster/dist/raft/types.js';
 import { GrpcTransport } from '../../libs/cluster/dist/runtime/transport/grpc-transport.js';
 
+/**
+ * @import { RaftMessage } from '../../libs/cluster/dist/raft/messages.js'
+ * @typedef {Record<'near' | 'far', ReturnType<typeof generateIdentity>>} Identities
+ * @typedef {{ kind: 'open', identities: Identities, peer: string } | { kind: 'close' }} Command
+ */
+
+/** @param {string} name */
 export function generateIdentity(name) {
   const identity = selfSignedCertificate({ commonName: name, usage: 'server' });
   return { ...identity, fingerprint: new X509Certificate(identity.certificate).fingerprint256.replaceAll(':', '').toLowerCase() };
 }
 
+/** @param {keyof Identities} name @param {Identities} identities @param {{ message: (message: RaftMessage) => void }} listener */
 export async function openEnd(name, identities, listener = { message: () => {} }) {
   const { certificate, key } = identities[name];
   const transport = new GrpcTransport({
     cluster: 'bench',
-    self: name,
+    self: memberId(name),
     listen: '127.0.0.1:0',
     identity: { certificate, key },
     peers: [],
+    kept: 0,
   });
-  const whole = { proposal: async () => 'accepted', request: async (_from, _kind, body) => body, ...listener };
-  // Looked up anew for each message: sections replace it.
-  await transport.start({ ...whole, message: (message) => listener.message(message) });
-  return { transport, listener };
+  await transport.start({
+    // Each section of the benchmark replaces `listener.message`.
+    message: (message) => listener.message(message),
+    proposal: async () => 'accepted',
+    request: async (_from, _kind, body) => body,
+    dismissed: () => {},
+    refused: () => {},
+    gone: () => {},
+    kept: () => 0,
+    isFull: () => false,
+  });
+  const address = transport.address();
+  if (address === undefined) throw new Error(`The ${name} end is not listening`);
+  return { transport, listener, address };
 }
 
 const port = parentPort ?? (process.send === undefined ? undefined : process);
 if (port !== undefined) {
-  const post = (message) => (parentPort === null ? process.send(message) : parentPort.postMessage(message));
+  /** @param {string} message */
+  const post = (message) => (parentPort === null ? process.send?.(message) : parentPort.postMessage(message));
+  /** @type {GrpcTransport} */
   let transport;
+  /** @param {RaftMessage} message */
   const answer = (message) => {
-    const reply = { cluster: 'bench', from: 'far', to: 'near', term: 3 };
+    const reply = { cluster: 'bench', from: memberId('far'), to: memberId('near'), term: 3 };
     if (message.kind === 'append') {
       transport.send({ ...reply, kind: 'append-accepted', match: message.prev.index + message.entries.length, round: message.round });
     } else if (message.kind === 'heartbeat') transport.send({ ...reply, kind: 'heartbeat-reply', round: message.round });
@@ -37,17 +60,19 @@ if (port !== undefined) {
       transport.send({ ...reply, kind: 'snapshot-progress', snapshot: message.snapshot, offset: message.offset + message.data.length });
     }
   };
+  /** @param {Command} message */
   const handle = async (message) => {
     if (message.kind === 'open') {
-      ({ transport } = await openEnd('far', message.identities, { message: answer }));
+      const end = await openEnd('far', message.identities, { message: answer });
+      transport = end.transport;
       transport.setPeers([{ id: 'near', address: message.peer, fingerprint: message.identities.near.fingerprint }]);
-      post(transport.address());
+      post(end.address);
     } else {
       await transport.close();
-      // Nothing but this port may be left: else the benchmark hangs, and shows it.
+      // If the transport leaks a handle, the benchmark hangs here.
       if (parentPort === null) process.disconnect();
       else parentPort.close();
     }
   };
-  port.on('message', (message) => void handle(message));
+  port.on('message', (/** @type {Command} */ message) => void handle(message));
 }

@@ -3,21 +3,28 @@
  * `node test/bench/transport.mjs [seconds per section]` after a build. With `--worker` the far end is a worker thread.
  */
 import { fork } from 'node:child_process';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import { generateIdentity } from './transport-end.mjs';
-import { openEnd } from './transport-end.mjs';
+import { memberId } from '../../libs/cluster/dist/raft/types.js';
+import { generateIdentity, openEnd } from './transport-end.mjs';
 
+/**
+ * @import { MessageBody } from '../../libs/cluster/dist/raft/messages.js'
+ * @import { Command, Identities } from './transport-end.mjs'
+ */
+
+const [NEAR, FAR] = [memberId('near'), memberId('far')];
 const numbers = process.argv.slice(2).filter((argument) => /^\d/.test(argument));
 const SECONDS = Number(numbers[0] ?? 3);
 const far = startFar(process.argv.includes('--worker'), { near: generateIdentity('near'), far: generateIdentity('far') });
-const { transport, listener } = await openEnd('near', far.identities);
-const address = await far.tell({ kind: 'open', identities: far.identities, peer: transport.address() });
+const { transport, listener, address: peer } = await openEnd('near', far.identities);
+const address = await far.tell({ kind: 'open', identities: far.identities, peer });
 transport.setPeers([{ id: 'far', address, fingerprint: far.identities.far.fingerprint }]);
 while (transport.peers()[0]?.connected !== true) await pause(5);
 
 console.log(`handshake done; ${SECONDS} s per section`);
-// Not compiled yet, the first ones would measure the compiler.
+// Warms up the JIT compiler; this round is not reported.
 await appends(undefined, 1, 200, 64);
 await appends('appends of 1 entry x 200 B, 2048 under way', 1, 200, 2048);
 await appends('appends of 1 entry x 200 B, 1 under way', 1, 200, 1);
@@ -27,15 +34,23 @@ await appends('appends of 1 entry x 256 KiB, 16 under way', 1, 256 * 1024, 16);
 await proposals('forwarded proposals of 200 B, 1 under way', 1);
 await proposals('forwarded proposals of 200 B, 64 under way', 64);
 await snapshots();
-const { queuedBytes, rttMs } = transport.peers()[0];
+const { queuedBytes, rttMs } = transport.peers()[0] ?? {};
 console.log(JSON.stringify({ queuedBytes, rttMs, dropped: transport.dropped() }));
 await transport.close();
 await far.stop();
 
-/** Every append is answered by the far end; so many are under way at once. */
+/**
+ * The far end answers every append.
+ * @param {string | undefined} name
+ * @param {number} entries
+ * @param {number} bytes
+ * @param {number} window The number of appends in flight.
+ */
 async function appends(name, entries, bytes, window) {
   const command = new Uint8Array(bytes).fill(7);
+  /** @type {Map<number, number>} */
   const sentAt = new Map();
+  /** @type {number[]} */
   const latencies = [];
   let next = 1;
   let answered = 0;
@@ -45,17 +60,18 @@ async function appends(name, entries, bytes, window) {
     const list = Array.from({ length: entries }, (_, place) => ({
       term: 3,
       index: first + place,
-      payload: { kind: 'command', command },
+      payload: /** @type {const} */ ({ kind: 'command', command }),
     }));
     sentAt.set(next - 1, performance.now());
     say({ kind: 'append', prev: { term: 3, index: first - 1 }, entries: list, commit: 0, round: 1 });
   };
   const until = performance.now() + SECONDS * 1000;
+  /** @type {(value?: unknown) => void} */
   let finish;
   const finished = new Promise((resolve) => (finish = resolve));
   listener.message = (message) => {
     if (message.kind !== 'append-accepted') return;
-    latencies.push(performance.now() - sentAt.get(message.match));
+    latencies.push(performance.now() - (sentAt.get(message.match) ?? NaN));
     sentAt.delete(message.match);
     answered++;
     if (performance.now() < until) send();
@@ -68,8 +84,10 @@ async function appends(name, entries, bytes, window) {
   report(name, answered * entries, entries * answered * bytes, begun, started, latencies);
 }
 
+/** @param {string} name @param {number} window */
 async function proposals(name, window) {
   const command = new Uint8Array(200).fill(7);
+  /** @type {number[]} */
   const latencies = [];
   const begun = performance.now();
   const started = process.cpuUsage();
@@ -77,7 +95,7 @@ async function proposals(name, window) {
   const one = async () => {
     while (performance.now() < until) {
       const at = performance.now();
-      const fate = await transport.propose('far', command, 1000);
+      const fate = await transport.propose(FAR, command, 1000);
       if (fate !== 'accepted') throw new Error(fate);
       latencies.push(performance.now() - at);
     }
@@ -89,8 +107,10 @@ async function proposals(name, window) {
 /** As fast as the far end acknowledges, 16 parts of 256 KiB at a time, while heartbeats go out every 10 ms. */
 async function snapshots() {
   const data = new Uint8Array(256 * 1024).fill(7);
-  const snapshot = { term: 3, index: 9, membership: { voters: ['near'], learners: [] }, bytes: 2 ** 40, digest: 'x' };
+  const snapshot = { term: 3, index: 9, membership: { voters: [NEAR], learners: [] }, bytes: 2 ** 40, digest: 'x' };
+  /** @type {number[]} */
   const beats = [];
+  /** @type {Map<number, number>} */
   const sentAt = new Map();
   let offset = 0;
   let acknowledged = 0;
@@ -103,7 +123,7 @@ async function snapshots() {
   const started = process.cpuUsage();
   const until = begun + SECONDS * 1000;
   listener.message = (message) => {
-    if (message.kind === 'heartbeat-reply') beats.push(performance.now() - sentAt.get(message.round));
+    if (message.kind === 'heartbeat-reply') beats.push(performance.now() - (sentAt.get(message.round) ?? NaN));
     if (message.kind !== 'snapshot-progress') return;
     acknowledged += data.length;
     if (performance.now() < until) part();
@@ -118,15 +138,25 @@ async function snapshots() {
   report('snapshot parts of 256 KiB; latency of heartbeats beside them', acknowledged / data.length, acknowledged, begun, started, beats);
 }
 
+/** @param {MessageBody} body */
 function say(body) {
-  transport.send({ cluster: 'bench', from: 'near', to: 'far', term: 3, ...body });
+  transport.send({ cluster: 'bench', from: NEAR, to: FAR, term: 3, ...body });
 }
 
+/**
+ * @param {string | undefined} name
+ * @param {number} count
+ * @param {number} bytes
+ * @param {number} begun
+ * @param {NodeJS.CpuUsage} started
+ * @param {number[]} latencies
+ */
 function report(name, count, bytes, begun, started, latencies) {
   if (name === undefined) return;
   const seconds = (performance.now() - begun) / 1000;
   const { user, system } = process.cpuUsage(started);
   latencies.sort((a, b) => a - b);
+  /** @param {number} share */
   const at = (share) => latencies[Math.floor((latencies.length - 1) * share)]?.toFixed(2);
   console.log(
     `${name}: ${Math.round(count / seconds)}/s, ${(bytes / seconds / 2 ** 20).toFixed(1)} MiB/s, ` +
@@ -134,16 +164,15 @@ function report(name, count, bytes, begun, started, latencies) {
   );
 }
 
-function pause(ms) {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
+/** @param {boolean} inWorker @param {Identities} identities */
 function startFar(inWorker, identities) {
   const path = fileURLToPath(new URL('./transport-end.mjs', import.meta.url));
   const end = inWorker ? new Worker(path) : fork(path);
-  const post = (message) => (inWorker ? end.postMessage(message) : end.send(message));
+  /** @param {Command} message */
+  const post = (message) => (end instanceof Worker ? end.postMessage(message) : end.send(message));
   return {
     identities,
+    /** @param {Command} message @returns {Promise<string>} */
     tell: (message) => new Promise((resolve) => (end.once('message', resolve), post(message))),
     stop: async () => {
       const gone = new Promise((resolve) => end.once('exit', resolve));

@@ -5,11 +5,14 @@ import { build } from 'esbuild';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Bundles a program from its sources and runs it as this one, with its arguments. */
+/**
+ * Bundles a program from its sources, and runs it with the arguments of this process.
+ * @param {string} entry
+ */
 export async function runBundled(entry) {
   const folder = join(root, '.build', 'harness');
   mkdirSync(folder, { recursive: true });
-  // Inside the tree, where packages are found, and two folders deep, as its sources are.
+  // Inside the tree, where packages are found, and two directories deep, like its sources.
   const outfile = join(folder, `${basename(entry, '.ts')}-${process.pid}.mjs`);
   try {
     await build({
@@ -24,8 +27,8 @@ export async function runBundled(entry) {
       logLevel: 'error',
     });
     const child = spawn(process.execPath, [outfile, ...process.argv.slice(2)], { stdio: 'inherit', cwd: root });
-    // Its own to end in order; this one waits for it.
-    for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => child.kill(signal));
+    // The child cleans up on these signals, and this process waits for it.
+    for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => child.kill(signal));
     process.exitCode = await new Promise((resolve) => child.once('exit', (code) => resolve(code ?? 1)));
   } finally {
     rmSync(outfile, { force: true });

@@ -5,7 +5,7 @@
  *
  *   base.mjs [bookworm|trixie]
  *
- * Prints the folder of its root. It belongs to the cache: copy it to change it.
+ * Prints the directory of its root. It belongs to the cache: copy it to change it.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -16,10 +16,10 @@ import { cache, debianTree, exists, mirror, RECIPE, RELEASES } from '../fixtures
 
 const release = process.argv[2] ?? 'bookworm';
 if (!(release in RELEASES)) throw new Error(`base.mjs: there are ${Object.keys(RELEASES).join(' and ')}`);
-/** Of Debian's own Incus, which ours does not share. */
+/** Dependencies of Debian's Incus package that our packages do not have. */
 const INCUS_DEPENDENCIES = ['lxcfs', 'runit-helper', 'libsqlite3-0', 'libuv1'];
-/** `dnsmasq` is the service of the host's own, to see both side by side. */
-const packages = [...DAEMON_DEPENDENCIES.map((wanted) => wanted.split(' ')[0]), 'logrotate', 'dnsmasq', ...INCUS_DEPENDENCIES];
+/** `dnsmasq` is the host's own service: the tests run it beside ours. */
+const packages = [...DAEMON_DEPENDENCIES.map((wanted) => wanted.replace(/ .*/, '')), 'logrotate', 'dnsmasq', ...INCUS_DEPENDENCIES];
 const recipe = createHash('sha256').update(packages.join()).digest('hex').slice(0, 8);
 const base = join(cache, `installed-${release}-r${RECIPE}-${recipe}`);
 

@@ -16,6 +16,7 @@ if (!existsSync(packages)) {
   mkdirSync(cache, { recursive: true, mode: 0o700 });
   const work = mkdtempSync(join(cache, '.released-'));
   const sources = join(work, 'sources');
+  /** @param {string} program @param {...string} args */
   const run = (program, ...args) => execFileSync(program, args, { cwd: sources, stdio: ['ignore', 'ignore', 'inherit'] });
   try {
     mkdirSync(sources);

@@ -4,24 +4,28 @@ import { build } from 'esbuild';
 
 const root = join(import.meta.dirname, '../..');
 
-/** What takes the place of modules of Node, and for whom. */
+/** Substitutes for Node's modules, and the source files that get them. */
 const MORTAL = {
   'node:child_process': { file: 'mortal-spawn.ts', users: 'libs/drivers/src/host/process.ts' },
   'node:fs': { file: 'mortal-fs.ts', users: 'libs/drivers/src/storage/' },
   'node:fs/promises': { file: 'mortal-fs-promises.ts', users: 'libs/drivers/src/storage/' },
 };
 
-/** The suite from the sources as they are now, as one file that runs anywhere. */
+/**
+ * Bundles the suite from its current sources into one file.
+ * @param {string} outfile
+ */
 export async function bundleSuite(outfile) {
   await mkdir(dirname(outfile), { recursive: true });
+  /** @type {import('esbuild').Plugin} */
   const ours = {
     name: 'ours from their sources',
     setup: (plugin) =>
       plugin.onResolve({ filter: /^@incus\// }, ({ path }) => {
-        const [, lib, file] = /^@incus\/([a-z]+)\/(.*)\.js$/.exec(path);
-        return { path: join(root, 'libs', lib, 'src', `${file}.ts`) };
+        return { path: join(root, path.replace(/^@incus\/([a-z]+)\/(.*)\.js$/, 'libs/$1/src/$2.ts')) };
       }),
   };
+  /** @type {import('esbuild').Plugin} */
   const mortal = {
     name: 'drivers that can be killed',
     setup: (plugin) => {
@@ -45,4 +49,8 @@ export async function bundleSuite(outfile) {
   });
 }
 
-if (process.argv[1] === import.meta.filename) await bundleSuite(process.argv[2]);
+if (process.argv[1] === import.meta.filename) {
+  const [outfile] = process.argv.slice(2);
+  if (outfile === undefined) throw new Error('usage: bundle.mjs OUTFILE');
+  await bundleSuite(outfile);
+}

@@ -10,6 +10,12 @@ import { dirname, join } from 'node:path';
 import { DAEMON_DEPENDENCIES } from '../../tools/package/debian.mjs';
 import { cache, debianTree, exists, mirror } from '../fixtures/images/debian-tree.mjs';
 
+/**
+ * @import { Say } from '../../tools/debian.mjs'
+ * @typedef {{ recipe: number, kernel: string, hasZfs: boolean, packages: readonly string[] }} Kind
+ * @typedef {{ kernel: string, zfs?: string, lvm?: string, qemu?: string }} Versions
+ */
+
 const RELEASE = 'bookworm';
 /** ZFS of the release itself has no idmapped mounts yet. */
 const SUITES = [RELEASE, `${RELEASE}-backports`];
@@ -17,7 +23,10 @@ const ZFS = ['zfsutils-linux', 'libzfs6linux', 'libzpool6linux', 'libnvpair3linu
 const BASE = ['e2fsprogs', 'kmod', 'busybox-static'];
 /** For virtual machines in this one, also those of a stock server. */
 const MACHINES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'genisoimage', 'libuv1'];
-/** `recipe` is higher whenever the result changes. */
+/**
+ * Raise `recipe` whenever the result changes.
+ * @type {Record<string, Kind>}
+ */
 const KINDS = {
   storage: {
     ...{ recipe: 2, kernel: 'cloud-amd64', hasZfs: true },
@@ -36,7 +45,9 @@ const UNPACK =
   'mkdir /unpacked; cd /unpacked; apt-get download -q "$1"; dpkg-deb -x ./*.deb .; rm ./*.deb; tar -c . | tar -x -C / --keep-directory-symlink; cd /; rm -r /unpacked';
 const IMAGE_BYTES = 3 * 1024 ** 3;
 
+/** @param {string} program @param {...string} args */
 const run = (program, ...args) => execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], maxBuffer: 1 << 28 });
+/** @param {string} root @param {string} script @param {...string} args */
 const inRoot = (root, script, ...args) =>
   run(
     'env',
@@ -54,11 +65,13 @@ const inRoot = (root, script, ...args) =>
   );
 
 /**
- * @param name Of one of the two machines.
- * @returns The folder with `vmlinuz`, `initrd.gz`, `root.img` and `versions.json`. It belongs to the cache.
+ * @param {string} name A key of KINDS.
+ * @param {Say} say
+ * @returns The directory with `vmlinuz`, `initrd.gz`, `root.img` and `versions.json`. It belongs to the cache.
  */
 export async function machineImage(name = 'storage', say = console.error) {
   const kind = KINDS[name];
+  if (kind === undefined) throw new Error(`Unknown VM image "${name}": use ${Object.keys(KINDS).join(' or ')}`);
   const target = join(cache, `${name}-machine-r${kind.recipe}`);
   if (await exists(target)) return target;
   say(`Making the machine for the tests of ${name}, once`);
@@ -85,22 +98,29 @@ export async function machineImage(name = 'storage', say = console.error) {
   return target;
 }
 
-/** Debian's kernel and everything that the daemon and its pools use. @returns Their versions. */
+/**
+ * Installs Debian's kernel and everything that the daemon and its pools use.
+ * @param {string} root
+ * @param {Kind} kind
+ * @returns {Promise<Versions>}
+ */
 async function install(root, { kernel: flavour, packages: more, hasZfs }) {
   await useMirror(root, 'main contrib');
-  // Nobody starts anything in a folder, and the kernel is booted directly.
+  // Packages must not start services in the chroot.
   await writeFile(join(root, 'usr/sbin/policy-rc.d'), '#!/bin/sh\nexit 101\n');
   await chmod(join(root, 'usr/sbin/policy-rc.d'), 0o755);
   const kernel = await currentKernel(root, flavour);
-  const packages = [...DAEMON_DEPENDENCIES.map((wanted) => wanted.split(' ')[0]), ...more];
+  const packages = [...DAEMON_DEPENDENCIES.map((wanted) => wanted.replace(/ .*/, '')), ...more];
   const recent = hasZfs ? ZFS.map((name) => `${name}/${RELEASE}-backports`) : [];
   inRoot(root, 'apt-get install -y -q --no-install-recommends "$@"', ...packages, ...recent);
   // Only unpacked: installed, it would ask for a program that makes an initrd.
   inRoot(root, UNPACK, `linux-image-${kernel}`);
+  /** @param {string} name */
   const versionOf = (name) => inRoot(root, 'dpkg-query -W -f \'${Version}\' "$1"', name).trim();
   return hasZfs ? { kernel, zfs: versionOf('zfsutils-linux'), lvm: versionOf('lvm2') } : { kernel, qemu: versionOf('qemu-system-x86') };
 }
 
+/** @param {string} root @param {string} components */
 async function useMirror(root, components) {
   await rm(join(root, 'etc/resolv.conf'), { force: true });
   await writeFile(join(root, 'etc/resolv.conf'), await readFile('/etc/resolv.conf'));
@@ -113,13 +133,19 @@ async function useMirror(root, components) {
   inRoot(root, 'apt-get update -q');
 }
 
+/** @param {string} root @param {string} flavour */
 async function currentKernel(root, flavour) {
   const found = /Depends: linux-image-(\S+)/.exec(inRoot(root, 'apt-cache show --no-all-versions "$1"', `linux-image-${flavour}`));
-  if (found === null) throw new Error('Debian has no kernel for virtual machines');
+  if (found?.[1] === undefined) throw new Error('Debian has no kernel for virtual machines');
   return found[1];
 }
 
-/** Puts the modules of ZFS beside those of the kernel. */
+/**
+ * Puts the modules of ZFS beside those of the kernel.
+ * @param {string} root
+ * @param {Versions} versions
+ * @param {Say} say
+ */
 async function addZfs(root, { kernel, zfs }, say) {
   const kept = join(cache, `zfs-modules-${zfs}-${kernel}`);
   if (!(await exists(kept))) await compileZfs(root, kernel, kept, say);
@@ -127,7 +153,13 @@ async function addZfs(root, { kernel, zfs }, say) {
   run('depmod', '-b', root, kernel);
 }
 
-/** In a copy, which takes the compiler with it when it goes. */
+/**
+ * Compiles in a temporary copy of the tree, so that the image gets no compiler.
+ * @param {string} root
+ * @param {string} kernel
+ * @param {string} kept
+ * @param {Say} say
+ */
 async function compileZfs(root, kernel, kept, say) {
   say('Compiling ZFS: some ten minutes');
   const work = await mkdtemp(join(dirname(kept), '.zfs-'));
@@ -151,13 +183,19 @@ async function compileZfs(root, kernel, kept, say) {
   }
 }
 
-/** BusyBox and a few modules: finds the root disk, gives it the command, and steps aside. */
+/**
+ * Builds an initrd of BusyBox and a few modules, which mounts the root disk and runs the command from it.
+ * @param {string} work
+ * @param {string} root
+ * @param {string} kernel
+ * @param {string} target
+ */
 async function makeInitrd(work, root, kernel, target) {
   const tree = join(work, 'initrd');
   for (const folder of ['bin', 'dev', 'proc', 'sys', 'root']) await mkdir(join(tree, folder), { recursive: true });
   await copyFile(join(root, 'bin/busybox'), join(tree, 'bin/busybox'));
   const files = BOOT_MODULES.flatMap((name) =>
-    [...run('modprobe', '-d', root, '-S', kernel, '--show-depends', name).matchAll(/^insmod (\S+)/gm)].map(([, file]) => file),
+    [...run('modprobe', '-d', root, '-S', kernel, '--show-depends', name).matchAll(/^insmod (\S+)/gm)].map(([, file = '']) => file),
   );
   const order = [...new Set(files)];
   for (const [index, file] of order.entries()) await copyFile(file, join(tree, `${String(index).padStart(2, '0')}.ko`));

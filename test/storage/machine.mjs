@@ -6,24 +6,32 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { machineImage } from './machine-image.mjs';
 
-/** Of the disk that the command has at /mnt. It takes no room before something is written. */
+/**
+ * @typedef {object} MachineOptions
+ * @property {readonly string[]} modules Kernel modules to load, besides those for the disks.
+ * @property {number} [memoryMib]
+ * @property {string} [image] The kind of VM: see machine-image.mjs.
+ * @property {readonly string[]} [hardware] More options for QEMU.
+ * @property {string} [kernelOptions] More options for the kernel.
+ */
+
+/** The size of the sparse disk that is mounted at /mnt. */
 const DISK_BYTES = 4 * 1024 ** 3;
 /**
  * Without no_timer_check a busy host can hang the boot. With norandmaps programs lie at the same addresses each time, so that QEMU
- * need not translate them anew: starting one takes a third of the time.
+ * need not translate them again: starting one takes a third of the time.
  */
 const KERNEL_OPTIONS = 'console=ttyS0 panic=-1 no_timer_check norandmaps';
-/** Options for a machine that runs no machines itself. One plain processor is emulated with less work. */
+/** Options for a VM without nested VMs. One plain CPU is faster to emulate. */
 export const LEAN = { hardware: ['-smp', '1', '-cpu', 'qemu64'], kernelOptions: 'mitigations=off init_on_alloc=0' };
 /** What the files of the payload may need beside their own size. */
 const SLACK_BYTES = 32 * 1024 ** 2;
 
 /**
- * Boots the machine and runs `command` in it, a file of the folder `payload`, which the machine sees as /payload.
- * @param modules Of the kernel, beside those of its disks.
- * @param image Which machine, see machine-image.mjs. @param hardware More options for QEMU. @param kernelOptions More for the kernel.
- * @param onLine Called with each line that the command prints.
- * @returns its exit status, and what the kernel said
+ * Boots the VM and runs `command`, a file in the directory `payload`, which the VM sees as /payload.
+ * @param {MachineOptions & { payload: string, command: string, limitMs: number }} options
+ * @param {(line: string) => void} onLine Called with each line that the command prints.
+ * @returns The command's exit status and the kernel's console output.
  */
 export async function runInMachine(
   { payload, command, modules, limitMs, memoryMib = 2048, image: name = 'storage', hardware = [], kernelOptions = '' },
@@ -34,7 +42,7 @@ export async function runInMachine(
   try {
     await copyFile(join(import.meta.dirname, 'machine-start.sh'), join(payload, 'start'));
     await chmod(join(payload, 'start'), 0o755);
-    const disks = [join(image, 'root.img'), join(work, 'payload.img'), join(work, 'disk.img')];
+    const disks = /** @type {const} */ ([join(image, 'root.img'), join(work, 'payload.img'), join(work, 'disk.img')]);
     const bytes = Number(execFileSync('du', ['-sb', payload], { encoding: 'utf8' }).split('\t')[0]);
     execFileSync('truncate', ['-s', String(Math.ceil((bytes * 1.1 + SLACK_BYTES) / 4096) * 4096), disks[1]]);
     execFileSync('mkfs.ext4', ['-q', '-F', '-O', '^has_journal', '-d', payload, disks[1]]);
@@ -46,7 +54,7 @@ export async function runInMachine(
         ...['-accel', 'tcg,thread=multi', '-cpu', 'max'],
         ...['-kernel', join(image, 'vmlinuz'), '-initrd', join(image, 'initrd.gz')],
         ...['-append', `${KERNEL_OPTIONS} payload.command=${command} payload.modules=${modules.join(',')} ${kernelOptions}`],
-        // What is written to the first disk goes with the machine: the image belongs to the cache.
+        // Writes are discarded when the VM ends, because the first disk belongs to the cache.
         ...disks.flatMap((file) => ['-drive', `if=virtio,format=raw,file=${file},cache=unsafe,snapshot=on`]),
         ...['-device', 'virtio-rng-pci', ...hardware],
         ...['-serial', `file:${join(work, 'console')}`, '-serial', 'stdio', '-serial', `file:${join(work, 'status')}`],

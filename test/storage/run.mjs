@@ -32,10 +32,16 @@ import {
   zfsPeersInMachine,
 } from './tour.mjs';
 
+/**
+ * @import { Versions } from './machine-image.mjs'
+ * @import { Timing } from './tour.mjs'
+ */
+
 const root = join(import.meta.dirname, '../..');
 const NOTED = join(import.meta.dirname, 'passed.generated.json');
 /** Under emulation, on a busy machine. */
 const LIMIT_MS = 3 * 3600 * 1000;
+/** @type {Record<string, string[]>} */
 const MODULES = { btrfs: ['btrfs'], zfs: ['zfs'], lvm: ['dm-mod', 'dm-thin-pool'], 'lvm-thick': ['dm-mod'] };
 
 const { values, positionals } = parseArgs({
@@ -79,13 +85,17 @@ if (values.exchange) {
 }
 
 const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
+/** @type {string[]} */
 const failed = [];
+/** @type {Map<string, number>} */
 const passed = new Map();
 try {
   await fill(payload);
+  /** @type {Versions} */
   const versions = JSON.parse(await readFile(join(await machineImage(), 'versions.json'), 'utf8'));
   const outcome = await runInMachine({ ...LEAN, payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS }, (line) => {
     if (!line.startsWith('{"kind"')) return console.log(line);
+    /** @type {{ kind: string, name?: string, seconds?: number, error?: string, isEnd?: boolean }} */
     const { kind, name, seconds, error, isEnd } = JSON.parse(line);
     if (isEnd) {
       if (values.match === '' && !failed.includes(kind)) note(kind, versions);
@@ -108,15 +118,18 @@ process.exitCode = failed.length === 0 ? 0 : 1;
 /** Medians in milliseconds. */
 async function compareSpeed() {
   stockIncus(cache);
+  /** @type {Map<string, { ours: number[], stock: number[] }>} */
   const times = new Map();
+  /** @param {Timing} timing */
   const onTime = ({ kind, what, server, ms }) => {
     const name = `${kind}: ${what}`;
     if (!times.has(name)) times.set(name, { ours: [], stock: [] });
-    times.get(name)[server].push(ms);
+    times.get(name)?.[server].push(ms);
   };
   const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], 11];
   const isDone = await speedInMachine(pools, modulesOf(pools), { stock: join(cache, 'stock-incus'), rounds, onTime });
-  const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1];
+  /** @param {readonly number[]} all */
+  const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1] ?? NaN;
   const rows = [...times].map(
     ([what, { ours, stock }]) =>
       `| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x | ≤ 1x |`,
@@ -125,7 +138,7 @@ async function compareSpeed() {
 
 Written by \`npm run test:storage -- --speed\` on ${new Date().toISOString().slice(0, 10)}: our daemon beside stock Incus 6.0.4, with a BusyBox
 container, medians of ${rounds} turns. Both run in one emulated machine, so only the ratios carry over to real hardware. The host had
-${availableParallelism()} cores and a load of ${loadavg()[1].toFixed(1)}.
+${availableParallelism()} cores and a load of ${loadavg()[1]?.toFixed(1)}.
 
 | What | Ours | Stock | Ratio | Target |
 |---|---|---|---|---|
@@ -139,11 +152,15 @@ ${rows.join('\n')}
   return isDone;
 }
 
+/** @param {readonly string[]} names */
 function modulesOf(names) {
   return names.flatMap((kind) => MODULES[kind] ?? []);
 }
 
-/** Everything that the machine needs of this tree and of this machine. */
+/**
+ * Copies everything that the VM needs from the repository and the host.
+ * @param {string} folder
+ */
 async function fill(folder) {
   await bundleSuite(join(folder, 'suite.mjs'));
   await copyFile(process.execPath, join(folder, 'node'));
@@ -162,7 +179,11 @@ async function fill(folder) {
   await writeFile(join(folder, 'suite'), 'TMPDIR=/mnt exec node suite.mjs suite "$(cat order.json)"\n');
 }
 
-/** At once: the machine may not live to see the others pass. */
+/**
+ * Records a passed pool kind at once, because the VM may crash before the others finish.
+ * @param {string} kind
+ * @param {Versions} versions
+ */
 function note(kind, versions) {
   const noted = existsSync(NOTED) ? JSON.parse(readFileSync(NOTED, 'utf8')) : {};
   noted[kind] = { date: new Date().toISOString().slice(0, 10), cases: passed.get(kind), ...versions };

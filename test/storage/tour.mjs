@@ -8,13 +8,19 @@ import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 
+/**
+ * @import { MachineOptions } from './machine.mjs'
+ * @typedef {{ kind: string, what: string, server: 'ours' | 'stock', ms: number }} Timing
+ */
+
 const root = join(import.meta.dirname, '../..');
 const LIMIT_MS = 3600 * 1000;
 
 /**
- * The installed daemon with containers on such pools, in the same machine: see tour.sh. Packs what the last `npm run build` made.
- * @param modules Of the kernel.
- * @returns whether everything passed
+ * Runs the installed daemon with containers on these kinds of pools: see tour.sh. Packs the result of the last `npm run build`.
+ * @param {readonly string[]} kinds
+ * @param {readonly string[]} modules Kernel modules.
+ * @returns Whether everything passed.
  */
 export const tourInMachine = (kinds, modules) =>
   inMachine('tour.sh', `KINDS='${kinds.join(' ')}'`, { modules: [...modules, 'bridge', 'veth', 'overlay'] });
@@ -25,7 +31,10 @@ const NETWORK_MODULES = [
   ...['nft_ct', 'nft_masq', 'nft_chain_nat', 'act_police', 'sch_ingress', 'sch_htb', 'cls_u32'],
 ];
 
-/** Networks, with Debian's modules for them: see networks.sh. @param parts Of it; empty: all. */
+/**
+ * Networks, with Debian's modules for them: see networks.sh.
+ * @param {readonly string[]} parts The parts of the script to run, or none for all.
+ */
 export const networksInMachine = (parts) => inMachine('networks.sh', `PARTS='${parts.join(' ')}'`, { modules: NETWORK_MODULES });
 
 /** What `lxd-to-incus` says when it begins a step. */
@@ -33,8 +42,10 @@ const STEPS = ['Stopping', 'Moving', 'Writing', 'Giving', 'Starting'];
 
 /**
  * `lxd-to-incus` with such pools: see takeover.sh.
- * @param source `incus` or `lxd`.
- * @param match A regular expression: at which steps it is killed first.
+ * @param {string} source `incus` or `lxd`.
+ * @param {readonly string[]} kinds
+ * @param {readonly string[]} modules
+ * @param {string} match A regular expression: at which steps it is killed first.
  */
 export function takeoverInMachine(source, kinds, modules, match) {
   const stock = source === 'lxd' ? stockLxd(cache) : stockIncus(cache);
@@ -50,16 +61,20 @@ export function takeoverInMachine(source, kinds, modules, match) {
   });
 }
 
+/** @returns {Record<'image' | 'agents' | 'kernel' | 'initrd', string>} */
 const machineFiles = () =>
   JSON.parse(execFileSync(process.execPath, [join(root, 'tools/virtual-machine-image.mjs')], { encoding: 'utf8' }));
 
-/** Of this machine: the other one lacks it. */
+/**
+ * Finds a shared library of the host, which the VM lacks.
+ * @param {string} name
+ */
 function libraryFile(name) {
   const line = execFileSync('ldconfig', ['-p'], { encoding: 'utf8' })
     .split('\n')
     .find((known) => known.trim().startsWith(`${name} `));
   if (line === undefined) throw new Error(`${name} is missing`);
-  return realpathSync(line.split('=> ')[1]);
+  return realpathSync(line.replace(/^.*=> /, ''));
 }
 
 /** USB and PCI devices for containers and virtual machines: see hardware.sh. The machine has an IOMMU, and emulated devices to pass. */
@@ -101,7 +116,10 @@ export async function vsockInMachine() {
   }
 }
 
-/** Instances under their AppArmor profiles: see apparmor.sh. The machine gets AppArmor's tools and swtpm from this host. @param parts Of it; empty: all. */
+/**
+ * Instances under their AppArmor profiles: see apparmor.sh. The machine gets AppArmor's tools and swtpm from this host.
+ * @param {readonly string[]} parts The parts of the script to run, or none for all.
+ */
 export function apparmorInMachine(parts) {
   const tools = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor.d', '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
   return inMachine('apparmor.sh', `PARTS='${parts.join(' ') || 'devices pools container'}'`, {
@@ -117,7 +135,11 @@ export function apparmorInMachine(parts) {
 
 const XZ_MAGIC = Buffer.from('fd377a585a00', 'hex');
 
-/** Virtual machines between this daemon and a stock one: see exchange.sh. @param stock Folder with the stock packages, unpacked. @param parts Of it. */
+/**
+ * Virtual machines between this daemon and a stock one: see exchange.sh.
+ * @param {string} stock The directory with the unpacked stock packages.
+ * @param {readonly string[]} parts The parts of the script to run.
+ */
 export const exchangeInMachine = (stock, parts) =>
   inMachine('exchange.sh', `PARTS='${parts.join(' ')}'`, {
     image: 'devices',
@@ -128,7 +150,9 @@ export const exchangeInMachine = (stock, parts) =>
 
 /**
  * How long commands take on such pools, beside a stock daemon: see speed.sh.
- * @param stock Folder with the stock packages, unpacked. @param onTime Called with what each command took.
+ * @param {readonly string[]} kinds
+ * @param {readonly string[]} modules
+ * @param {{ stock: string, rounds: number, onTime: (timing: Timing) => void }} options `stock` has the unpacked stock packages.
  */
 export const speedInMachine = (kinds, modules, { stock, rounds, onTime }) =>
   inMachine('speed.sh', `KINDS='${kinds.join(' ')}' ROUNDS=${rounds}`, {
@@ -138,7 +162,10 @@ export const speedInMachine = (kinds, modules, { stock, rounds, onTime }) =>
     onLine: (line) => (line.startsWith('{"kind"') ? onTime(JSON.parse(line)) : console.log(line)),
   });
 
-/** ZFS streams between this daemon and a stock one, and delegation: see zfs-peers.sh. @param parts Of it; empty: all. */
+/**
+ * ZFS streams between this daemon and a stock one, and delegation: see zfs-peers.sh.
+ * @param {readonly string[]} parts The parts of the script to run, or none for all.
+ */
 export function zfsPeersInMachine(parts) {
   stockIncus(cache);
   return inMachine('zfs-peers.sh', `PARTS='${parts.join(' ') || 'containers volumes pools delegation'}'`, {
@@ -148,7 +175,13 @@ export function zfsPeersInMachine(parts) {
   });
 }
 
-/** Runs a script with the installed product. @returns whether it succeeded */
+/**
+ * Runs a script with the installed product.
+ * @param {string} script
+ * @param {string} variables
+ * @param {MachineOptions & { folders?: Record<string, string>, onLine?: (line: string) => void }} options
+ * @returns Whether it succeeded.
+ */
 async function inMachine(script, variables, { folders = {}, onLine = (line) => console.log(line), ...machine }) {
   const payload = await mkdtemp(join(tmpdir(), 'incus-ts-tour-'));
   try {

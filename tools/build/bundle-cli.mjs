@@ -14,7 +14,7 @@ import { asAscii } from './ascii.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const dist = join(root, 'apps/incus/dist');
-/** Renamed into place at the end: others may be running what is there. */
+/** The new files are renamed into place at the end, because the old ones may be running. */
 const fresh = mkdtempSync(join(dist, 'new-'));
 try {
   await bundle('main', 'incus-main.cjs');
@@ -26,6 +26,7 @@ try {
   rmSync(fresh, { recursive: true, force: true });
 }
 
+/** @param {string} entry @param {string} name */
 async function bundle(entry, name) {
   const outfile = join(fresh, name);
   const result = await build({
@@ -45,13 +46,13 @@ async function bundle(entry, name) {
     metafile: true,
     logLevel: 'warning',
   });
-  const inputs = Object.keys(Object.values(result.metafile.outputs)[0].inputs);
+  const inputs = Object.values(result.metafile.outputs).flatMap((output) => Object.keys(output.inputs));
   const unwanted = inputs.filter((input) => /node_modules\/zod\//.test(input));
   if (unwanted.length > 0) throw new Error(`the command line must not load zod: ${unwanted[0]}`);
   writeFileSync(outfile, asAscii(readFileSync(outfile, 'utf8')));
 }
 
-/** Lets it list the instances of a server that has none, and keeps what V8 compiled for that. */
+/** Runs `incus list` against an empty mock server, and saves V8's code cache. */
 async function keepCompiled() {
   const server = createServer((request, response) => {
     const metadata = request.url === '/1.0' ? { api_extensions: [], auth: 'trusted', config: {}, environment: {} } : [];

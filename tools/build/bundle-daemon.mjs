@@ -48,18 +48,19 @@ const external = [
 ];
 
 /**
- * Left out because nothing gets there, while the frameworks load it at every start: TypeORM's drivers of other databases and Zod's
- * texts in other languages. A sixth of the daemon.
+ * Leaves out code that the frameworks load at every start and never run: TypeORM's drivers for other databases and Zod's translations.
+ * They are a sixth of the daemon.
+ * @type {import('esbuild').Plugin}
  */
 const unused = {
   name: 'unused',
-  setup({ onLoad }) {
+  setup(plugin) {
     const drivers =
       'aurora-mysql|aurora-postgres|capacitor|cockroachdb|cordova|expo|mongodb|mysql|nativescript|oracle|postgres|react-native|sap|spanner|sqljs|sqlserver';
-    onLoad({ filter: new RegExp(`/typeorm/driver/(${drivers})/[^/]+\\.js$`) }, () => ({
+    plugin.onLoad({ filter: new RegExp(`/typeorm/driver/(${drivers})/[^/]+\\.js$`) }, () => ({
       contents: "module.exports = new Proxy({}, { get: (_, name) => name === '__esModule' || class {} });",
     }));
-    onLoad({ filter: /\/zod\/v4\/locales\/index\.js$/ }, () => ({
+    plugin.onLoad({ filter: /\/zod\/v4\/locales\/index\.js$/ }, () => ({
       contents: "export { default as en } from './en.js';",
       resolveDir: 'node_modules/zod/v4/locales',
     }));
@@ -67,14 +68,16 @@ const unused = {
 };
 
 /**
- * What the frameworks do while they load, or for each of 300 routes, that can wait or is not needed: a tenth of a start. A library that
- * was updated and lacks such a line is bundled as it is, with a warning.
+ * Patches away work that the frameworks do at load time or for each of 300 routes, which saves a tenth of the start time. If an updated
+ * library lacks the patched line, it is bundled unchanged, with a warning.
+ * @type {import('esbuild').Plugin}
  */
 const deferred = {
   name: 'deferred',
-  setup({ onLoad }) {
+  setup(plugin) {
+    /** @param {RegExp} filter @param {string} from @param {string} to */
     const replace = (filter, from, to) =>
-      onLoad({ filter }, ({ path }) => {
+      plugin.onLoad({ filter }, ({ path }) => {
         const code = readFileSync(path, 'utf8');
         if (!code.includes(from)) return { contents: code, warnings: [{ text: `the daemon starts slower: ${path} has no "${from}"` }] };
         return { contents: code.replace(from, () => to) };
@@ -117,7 +120,7 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
     sourcemap: false,
     legalComments: 'none',
     minifySyntax: true,
-    // V8 keeps the source as long as the daemon runs: blanks in it are memory.
+    // V8 keeps the source as long as the daemon runs: whitespace costs memory.
     minifyWhitespace: true,
     lineLimit: 160,
     logLevel: 'warning',
@@ -125,22 +128,25 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
   });
   for (const warning of result.warnings) console.warn(warning.text);
   const code = asAscii(readFileSync(outfile, 'utf8'));
-  // What the launcher loads is a function, as Node makes of every module: it need not put six megabytes together at each start.
+  // The module wrapper is added here, so that the launcher need not copy six megabytes at each start.
   const isLaunched = entry.endsWith('/main.js') && entry.startsWith(dist);
   writeFileSync(outfile, isLaunched ? `(function (exports, require, module, __filename, __dirname) {${code}\n})` : code);
 }
 await keepCompiled();
 
 /**
- * Lets the daemon start once, on fake drivers in a folder of its own, and keeps what V8 compiled for that. V8 uses it only under
- * the same flags, so they are taken from `bin/incusd`. That it cannot be made is no reason to fail: it saves time only.
+ * Starts the daemon once, on fake drivers in a temporary directory, and saves V8's code cache. V8 accepts the cache only under the same
+ * flags, so they are read from `bin/incusd`. A failure is only a warning, because the cache only saves time.
  */
 async function keepCompiled() {
   const folder = mkdtempSync(join(tmpdir(), 'incusd-'));
   const log = join(folder, 'log');
-  // The daemon leaves the folder it is started in.
+  // An absolute path, because the daemon changes its working directory.
   const made = resolve(dist, 'incusd-main.cache.new');
-  const flags = /^exec "\$node" (.*?) "\$main"/m.exec(readFileSync('bin/incusd', 'utf8'))[1].split(' ');
+  // The old cache belongs to the old bundle. Without it, the next build also tries again.
+  rmSync(`${dist}/incusd-main.cache`, { force: true });
+  const flags = /^exec "\$node" (.*?) "\$main"/m.exec(readFileSync('bin/incusd', 'utf8'))?.[1]?.split(' ');
+  if (flags === undefined) throw new Error('Could not find the flags for Node in bin/incusd');
   const daemon = spawn(process.execPath, [...flags, `${dist}/incusd.cjs`, '--fake', '--verbose', '--logfile', log], {
     env: { ...process.env, INCUS_DIR: join(folder, 'state'), INCUSD_CODE_CACHE: made },
     stdio: 'ignore',
@@ -153,7 +159,7 @@ async function keepCompiled() {
     daemon.kill('SIGTERM');
     await Promise.race([ended, pause(10_000, undefined, { ref: false })]);
     if (existsSync(made)) renameSync(made, `${dist}/incusd-main.cache`);
-    else console.warn('build: the daemon could not be started to keep what is compiled; it will start slower');
+    else console.warn('build: could not start the daemon to create its code cache; it will start slower');
   } finally {
     daemon.kill('SIGKILL');
     rmSync(folder, { recursive: true, force: true });

@@ -1,6 +1,6 @@
 /**
  * Builds `apps/incus/dist/incus-quick`, which runs most short commands without Node, and the code for it. Needs QuickJS: installed
- * from conda-forge where `micromamba` is, or in the folder that `QUICKJS` names. Without it `incus` starts Node for every command,
+ * from conda-forge where `micromamba` is, or in the directory that `QUICKJS` names. Without it `incus` starts Node for every command,
  * and `npm run package` refuses to pack the client.
  */
 import { execFileSync } from 'node:child_process';
@@ -12,21 +12,27 @@ const root = join(import.meta.dirname, '../..');
 const source = join(root, 'apps/incus/src');
 const dist = join(root, 'apps/incus/dist');
 
-/** Top-level commands that run there, with their aliases, and what they load when they are used. */
+/** The top-level commands that run without Node, with their aliases, and the modules that they load on demand. */
 const WORDS = `
   cluster config create delete exec image info init launch list ls network operation pause freeze profile project query rename restart
   resume unfreeze rm snapshot start stop storage version warning __complete __completeNoDesc
 `.split(/\s+/);
 const LOADED =
   /\/(?:completion\/answer|commands\/(?:cluster\/cluster|config\/config|image\/image|info|info-resources|instance\/(?:create|delete|exec|list|rename|state-change)|network\/network|operation|profile\/profile|project|query|snapshot|storage\/storage|version|warning))\.ts$/;
-/** Parts of Node that there are. */
+/**
+ * The modules of Node that have a substitute under QuickJS.
+ * @type {Record<string, string>}
+ */
 const NODE = {
   'node:events': 'quick/node-events.ts',
   'node:fs': 'quick/node-fs.ts',
   'node:path': 'quick/node-path.ts',
   'node:tty': 'quick/node-tty.ts',
 };
-/** Modules that are others there. */
+/**
+ * Our own modules that have a substitute under QuickJS.
+ * @type {Record<string, string>}
+ */
 const REPLACED = {
   '@incus/client/unix-transport.js': 'quick/transport.ts',
   './socket-copy.js': 'quick/socket-copy.ts',
@@ -44,10 +50,10 @@ if (quickjs === undefined) {
   const fresh = mkdtempSync(join(dist, 'quick-'));
   try {
     const program = join(fresh, 'incus-quick');
-    compileProgram(program);
+    compileProgram(quickjs, program);
     await bundle(join(fresh, 'incus-quick.js'));
     execFileSync(program, ['--compile', join(fresh, 'incus-quick.js'), join(fresh, 'incus-quick.code')], { stdio: 'inherit' });
-    // The code belongs to the program that made it.
+    // Bytecode runs only in the program that compiled it, so the old program is removed first.
     rmSync(join(dist, 'incus-quick'), { force: true });
     for (const name of ['incus-quick.code', 'incus-quick']) renameSync(join(fresh, name), join(dist, name));
   } finally {
@@ -68,12 +74,14 @@ function findQuickjs() {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
   } catch (error) {
-    if (error.code !== 'ENOENT') console.error(`build: micromamba could not install QuickJS ${QUICKJS_VERSION}: ${error.message}`);
+    const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
+    if (code !== 'ENOENT') console.error(`build: micromamba could not install QuickJS ${QUICKJS_VERSION}: ${message}`);
   }
   return isThere() ? folder : undefined;
 }
 
-function compileProgram(target) {
+/** @param {string} quickjs @param {string} target */
+function compileProgram(quickjs, target) {
   const flags = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror', '-static', '-s', `-DWORDS=" ${WORDS.join(' ')} "`];
   // Its header declares constants that not every program uses.
   const include = ['-isystem', join(quickjs, 'include')];
@@ -87,6 +95,7 @@ function compileProgram(target) {
   );
 }
 
+/** @param {string} outfile */
 async function bundle(outfile) {
   await build({
     absWorkingDir: root,
@@ -105,18 +114,21 @@ async function bundle(outfile) {
   });
 }
 
-/** Modules that are neither bundled nor replaced call `needNode` when they are used. */
-function replaceModules({ onResolve, onLoad, resolve }) {
-  onResolve({ filter: /./ }, async ({ path, kind, importer, resolveDir, pluginData }) => {
+/**
+ * Modules that are neither bundled nor replaced call `needNode` when they are used.
+ * @param {import('esbuild').PluginBuild} plugin
+ */
+function replaceModules(plugin) {
+  plugin.onResolve({ filter: /./ }, async ({ path, kind, importer, resolveDir, pluginData }) => {
     if (pluginData === 'resolved') return undefined;
     const replacement = importer.includes('/src/quick/') ? undefined : REPLACED[path];
     if (replacement !== undefined) return { path: join(source, replacement) };
     if (path.startsWith('node:')) return { path, namespace: 'node' };
     if (kind !== 'dynamic-import') return undefined;
-    const found = await resolve(path, { kind, importer, resolveDir, pluginData: 'resolved' });
+    const found = await plugin.resolve(path, { kind, importer, resolveDir, pluginData: 'resolved' });
     return LOADED.test(found.path) ? found : { path, namespace: 'node' };
   });
-  onLoad({ filter: /./, namespace: 'node' }, ({ path }) => {
+  plugin.onLoad({ filter: /./, namespace: 'node' }, ({ path }) => {
     const own = NODE[path] === undefined ? '{}' : `require(${JSON.stringify(join(source, NODE[path]))})`;
     // Named imports are looked up when they are used, and then here. Classes may be extended while nothing runs yet.
     const contents = `const { needNode } = require(${JSON.stringify(join(source, 'quick/host.ts'))});

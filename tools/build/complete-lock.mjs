@@ -3,11 +3,11 @@
  * lock on one platform, and `npm ci` then refuses it (npm/cli#9846). Run it whenever the lock was rewritten; `--check`
  * only tells whether something is missing.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { LOCK_FILE, readLock } from './lock-file.mjs';
 
-const path = join(import.meta.dirname, '../../package-lock.json');
-const lock = JSON.parse(readFileSync(path, 'utf8'));
+const lock = readLock();
+/** @type {Map<string, { version: string, isDevelopment: boolean }>} */
 const missing = new Map();
 for (const [place, entry] of Object.entries(lock.packages)) {
   for (const [name, version] of Object.entries(entry.optionalDependencies ?? {})) {
@@ -28,12 +28,14 @@ if (process.argv.includes('--check')) {
 for (const [name, { version, isDevelopment }] of missing) {
   lock.packages[`node_modules/${name}`] = { version, ...platformOf(name), ...(isDevelopment ? { dev: true } : {}), optional: true };
 }
-const [first, ...rest] = Object.keys(lock.packages);
-lock.packages = Object.fromEntries([first, ...rest.sort()].map((key) => [key, lock.packages[key]]));
-writeFileSync(path, `${JSON.stringify(lock, null, 2)}\n`);
+lock.packages = Object.fromEntries(Object.entries(lock.packages).sort(([a], [b]) => (a < b ? -1 : 1)));
+writeFileSync(LOCK_FILE, `${JSON.stringify(lock, null, 2)}\n`);
 console.log(`added ${missing.size} optional packages`);
 
-/** Such packages are named after their platform; a registry may not even have those of others. */
+/**
+ * Reads the platform from the package's name, because a registry may not have the packages of other platforms.
+ * @param {string} name
+ */
 function platformOf(name) {
   const words = name.split(/[-/.]/);
   const os = words.find((word) =>

@@ -10,6 +10,7 @@ const root = join(import.meta.dirname, '../..');
 const sourceDir = join(root, 'libs/drivers/native');
 const target = join(root, '.build/native/incus-sidecar');
 
+/** @param {string} path */
 const modifiedAt = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 const files = readdirSync(sourceDir).filter((name) => /\.[ch]$/.test(name));
@@ -18,16 +19,17 @@ if (modifiedAt(target) < newest || process.argv.includes('--force')) {
   const compiler = process.env.CC ?? 'cc';
   const sources = files.filter((name) => name.endsWith('.c')).map((name) => join(sourceDir, name));
   mkdirSync(dirname(target), { recursive: true });
-  // Built beside and renamed: a daemon may be running the old one, and two builds may run at once.
+  // Built under a temporary name: a daemon may be running the old one, and two builds may run at once.
   const building = `${target}.${process.pid}`;
-  // Static: it starts in half the time, and a container's files are no concern of its loader.
+  // Static: it starts in half the time, and loads no library from a container's files.
   const flags = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror', '-D_FILE_OFFSET_BITS=64', '-pthread', '-static'];
   try {
     execFileSync(compiler, [...flags, '-o', building, ...sources], { stdio: 'inherit' });
     renameSync(building, target);
   } catch (error) {
     rmSync(building, { force: true });
-    if (error.code !== 'ENOENT') process.exit(error.status ?? 1);
+    const { code, status } = /** @type {NodeJS.ErrnoException & { status?: number | null }} */ (error);
+    if (code !== 'ENOENT') process.exit(status ?? 1);
     console.error(`No C compiler found (${compiler}). On Debian: apt-get install gcc libc6-dev`);
     process.exit(1);
   }

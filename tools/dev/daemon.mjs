@@ -1,4 +1,4 @@
-/** `npm run dev`: builds, runs the daemon on the fake drivers in a folder of its own, and does both again when a source changes. */
+/** `npm run dev`: builds, runs the daemon on the fake drivers in a directory of its own, and does both again when a source changes. */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, watch } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,9 @@ import { join } from 'node:path';
 const root = join(import.meta.dirname, '../..');
 const dir = process.env.INCUS_DIR ?? join(root, '.build/dev');
 const real = process.argv.includes('--real');
+/** @type {import('node:child_process').ChildProcess | undefined} */
 let daemon;
+/** @type {NodeJS.Timeout | undefined} */
 let timer;
 
 function restart() {
@@ -19,7 +21,7 @@ function restart() {
       env: { ...process.env, INCUS_DIR: dir },
     });
   };
-  if (daemon === undefined || daemon.exitCode !== null) return start();
+  if (daemon === undefined || daemon.exitCode !== null || daemon.signalCode !== null) return start();
   daemon.once('exit', start);
   daemon.kill('SIGTERM');
 }

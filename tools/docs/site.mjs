@@ -29,7 +29,7 @@ rmSync(pages, { recursive: true, force: true });
 cpSync(join(root, 'docs'), pages, { recursive: true });
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 writeFileSync(join(pages, 'index.md'), readme.replaceAll('](docs/', ']('));
-for (const name of readdirSync(pages, { recursive: true }).filter((path) => path.endsWith('.md'))) {
+for (const name of readdirSync(pages, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'))) {
   const path = join(pages, name);
   writeFileSync(path, withoutSources(readFileSync(path, 'utf8')));
 }
@@ -51,11 +51,15 @@ writeFileSync(join(pages, '.vitepress/config.mjs'), `export default ${JSON.strin
 npm('exec', '--', 'vitepress', 'build', pages);
 console.log(`The manual is in ${config.outDir}`);
 
+/** @param {...string} args */
 function npm(...args) {
   execFileSync('npm', args, { cwd: work, stdio: 'inherit' });
 }
 
-/** Links to files that are no pages, such as those of the source code, become text. */
+/**
+ * Turns links to source files into plain text.
+ * @param {string} text
+ */
 function withoutSources(text) {
   return text.replace(/\[([^\]]+)\]\((?:\.\.\/)+(?:apps|libs|test|tools|deploy)\/[^)]*\)/g, '$1');
 }
@@ -67,13 +71,14 @@ function sidebar() {
     .slice(1)
     .map((table) => ({
       text: table.slice(0, table.indexOf(' |')),
-      items: Array.from(table.matchAll(/\[([^\]]+)\]\(docs\/([^)]+?)(?:\.md)?\)/g), ([, text, page]) => ({
-        text: `${text[0].toUpperCase()}${text.slice(1)}`,
+      items: Array.from(table.matchAll(/\[([^\]]+)\]\(docs\/([^)]+?)(?:\.md)?\)/g), ([, text = '', page]) => ({
+        text: `${text.charAt(0).toUpperCase()}${text.slice(1)}`,
         link: `/${page}`,
       })),
     }));
 }
 
+/** @param {string} page */
 function titleOf(page) {
   return /^# (.+)$/m.exec(readFileSync(join(pages, page), 'utf8'))?.[1] ?? page;
 }

@@ -5,19 +5,20 @@
 import 'reflect-metadata';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { FEATURES } from '../../apps/incusd/dist/daemon.module.js';
+import { servedRoutes, unnamed } from '../../apps/incusd/dist/http/served-routes.js';
+import { SERVED_UPGRADES } from '../../apps/incusd/dist/http/served-upgrades.js';
+import { supportedExtensions } from '../../apps/incusd/dist/server/supported-extensions.js';
+import { CONTRACT } from '../../libs/api/dist/server/contract.generated.js';
+import { API_EXTENSIONS } from '../../libs/api/dist/server/extensions.js';
 
 const root = join(import.meta.dirname, '../..');
-const { FEATURES } = await import(join(root, 'apps/incusd/dist/daemon.module.js'));
-const { servedRoutes, unnamed } = await import(join(root, 'apps/incusd/dist/http/served-routes.js'));
-const { SERVED_UPGRADES } = await import(join(root, 'apps/incusd/dist/http/served-upgrades.js'));
-const { supportedExtensions } = await import(join(root, 'apps/incusd/dist/server/supported-extensions.js'));
-const { CONTRACT } = await import(join(root, 'libs/api/dist/server/contract.generated.js'));
-const { API_EXTENSIONS } = await import(join(root, 'libs/api/dist/server/extensions.js'));
-
 const served = new Set([...servedRoutes(FEATURES), ...SERVED_UPGRADES.map(unnamed)]);
 const rows = CONTRACT.map((route) => ({ ...route, isServed: served.has(`${route.method} ${unnamed(route.path)}`) }));
 const in60 = rows.filter((row) => row.isIn60);
+/** @param {typeof rows} list */
 const count = (list) => `${list.filter((row) => row.isServed).length} of ${list.length}`;
+/** @type {Map<string, string[]>} */
 const missing = new Map();
 for (const row of in60.filter((candidate) => !candidate.isServed))
   missing.set(row.feature, [...(missing.get(row.feature) ?? []), `${row.method} ${row.path}`]);
@@ -25,6 +26,7 @@ const extensions = new Set(supportedExtensions());
 
 /** Kinds of pools whose whole suite ran in a machine of its own: `npm run test:storage`. */
 const passedFile = join(root, 'test/storage/passed.generated.json');
+/** @type {[kind: string, versions: { date: string, kernel: string, zfs?: string, lvm?: string }][]} */
 const passed = Object.entries(existsSync(passedFile) ? JSON.parse(readFileSync(passedFile, 'utf8')) : {});
 const storage =
   passed.length === 0

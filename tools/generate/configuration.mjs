@@ -1,12 +1,20 @@
-/** Writes docs/configuration.md from what `GET /1.0/metadata/configuration` answers: the tables that judge values, and their texts. */
+/** Writes docs/configuration.md from what `GET /1.0/metadata/configuration` answers: the validation tables and their descriptions. */
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { configurationMetadata } from '../../apps/incusd/dist/metadata/config-metadata.js';
+
+/**
+ * @typedef {ReturnType<typeof configurationMetadata>['configs'][string][string]} Group
+ * @typedef {Group['keys'][number][string]} Key
+ * @typedef {[name: string, key: Key]} Row
+ * @typedef {[title: string, entity: string, note: string]} Section
+ */
 
 const root = join(import.meta.dirname, '../..');
-const { configurationMetadata } = await import(join(root, 'apps/incusd/dist/metadata/config-metadata.js'));
 const { configs } = configurationMetadata();
 
+/** @type {Record<string, string>} */
 const COMMANDS = {
   server: 'incus config set KEY=VALUE',
   instance: 'incus config set INSTANCE KEY=VALUE',
@@ -23,7 +31,10 @@ const COMMANDS = {
   cluster_group: 'incus cluster group set GROUP KEY=VALUE',
 };
 
-/** In the order in which one needs them. @type {readonly [title: string, entity: string, note: string][]} */
+/**
+ * The most used come first.
+ * @type {readonly Section[]}
+ */
 const SECTIONS = [
   [
     'Instances and profiles',
@@ -55,21 +66,29 @@ const SECTIONS = [
   ],
 ];
 
+/** @param {string} text */
 const cell = (text) => text.replaceAll('|', '\\|').replaceAll('\n', ' ');
+/** @param {Group} group */
 const rowsOf = ({ keys }) => keys.flatMap((entry) => Object.entries(entry));
+/** @type {(a: Row, b: Row) => number} */
 const byName = ([a], [b]) => (a < b ? -1 : 1);
 
+/** @param {readonly Row[]} keys */
 function table(keys) {
   const [hasScope, hasLive] = [keys.some(([, key]) => key.scope !== undefined), keys.some(([, key]) => key.liveupdate !== undefined)];
   const extra = hasScope ? ['Scope'] : hasLive ? ['Live'] : [];
+  /** @param {Key} key */
   const valueOf = (key) => (hasScope ? [key.scope === 'local' ? 'member' : 'cluster'] : hasLive ? [key.liveupdate] : []);
   const head = ['Key', 'Type', 'Default', ...extra, 'Description'];
   const rows = keys.map(([name, key]) => [`\`${name}\``, key.type, cell(key.defaultdesc ?? ''), ...valueOf(key), cell(key.shortdesc)]);
   return [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
+/** @param {Section} section */
 function section([title, entity, note]) {
-  const groups = Object.entries(configs[entity]);
+  const config = configs[entity];
+  if (config === undefined) throw new Error(`The daemon describes no keys for "${entity}": remove the section "${title}"`);
+  const groups = Object.entries(config);
   const command = COMMANDS[entity] === undefined ? '' : `\`${COMMANDS[entity]}\`. `;
   const parts =
     entity === 'devices'

@@ -3,35 +3,55 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 
+/** @import { KnownDifference } from '../../test/conformance/known/known-difference.js' */
+
 const root = join(import.meta.dirname, '../..');
 
-/** Compiled here: what is below test/ is checked by the compiler, but not written anywhere. */
+/**
+ * Compiles and imports a TypeScript module below test/, for which the build emits no JavaScript.
+ * @template Module
+ * @param {string} path
+ * @returns {Promise<Module>}
+ */
 async function load(path) {
   const { outputFiles } = await build({ entryPoints: [join(root, path)], bundle: true, format: 'esm', platform: 'node', write: false });
-  return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`);
+  return import(`data:text/javascript;base64,${Buffer.concat(outputFiles.map(({ contents }) => contents)).toString('base64')}`);
 }
 
+/** @type {typeof import('../../test/conformance/known-differences.js')} */
 const { KNOWN_DIFFERENCES } = await load('test/conformance/known-differences.ts');
+/** @type {typeof import('../../test/conformance/known/known-difference.js')} */
 const { LATER } = await load('test/conformance/known/known-difference.ts');
 
-/** One line for each place, under the reason they share, in the order of the table. */
+/**
+ * Groups the entries by reason, in the order of the table.
+ * @param {readonly KnownDifference[]} entries
+ */
 function byReason(entries) {
+  /** @type {Map<string, KnownDifference[]>} */
   const groups = new Map();
   for (const entry of entries) groups.set(entry.reason, [...(groups.get(entry.reason) ?? []), entry]);
   return [...groups];
 }
 
-/** Backticks inside are rare and would end the code: the double ones of Markdown take them in. */
+/**
+ * Formats text as inline code. Text with a backtick needs double backticks around it.
+ * @param {string} text
+ */
 const code = (text) => (text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``);
+/** @param {string} text */
 const cell = (text) => code(text.replaceAll('\n', ' ')).replaceAll('|', '\\|');
+/** @param {KnownDifference} difference */
 const row = ({ exchange, at, ours, stock, comesAndGoes }) =>
   `| ${cell(exchange)} | ${cell(at)} | ${ours === undefined ? '' : cell(ours)} | ${stock === undefined ? '' : cell(stock)} |${comesAndGoes === true ? ' not always' : ''} |`;
+/** @param {[reason: string, entries: KnownDifference[]]} group */
 const section = ([reason, entries]) => `${reason}
 
 | Exchange | Where | Ours | 6.0.4 | |
 |---|---|---|---|---|
 ${entries.map(row).join('\n')}`;
 
+/** @param {KnownDifference} difference */
 const isLater = ({ reason }) => reason.startsWith(LATER);
 const features = [...new Set(KNOWN_DIFFERENCES.filter(isLater).map(({ reason }) => reason.slice(LATER.length).replace(/\.$/, '')))];
 const settled = KNOWN_DIFFERENCES.filter((entry) => !isLater(entry));

@@ -10,16 +10,18 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** @typedef {Record<'method' | 'path' | 'feature' | 'kind' | 'in60' | 'in01' | 'extension', string>} Row */
+
 const root = join(import.meta.dirname, '../..');
 const source = join(root, 'tools/generate/data/contract.tsv');
 const target = join(root, 'libs/api/src/server/contract.generated.ts');
 
-const [header, ...lines] = readFileSync(source, 'utf8').replace(/\n$/, '').split('\n');
+const [header = '', ...lines] = readFileSync(source, 'utf8').replace(/\n$/, '').split('\n');
 const columns = header.split('\t');
 const rows = lines.map((line, index) => {
   const cells = line.split('\t');
   if (cells.length !== columns.length) throw new Error(`${source}:${index + 2}: ${cells.length} cells, not ${columns.length}`);
-  return Object.fromEntries(columns.map((column, at) => [column, cells[at]]));
+  return /** @type {Row} */ (Object.fromEntries(columns.map((column, at) => [column, cells[at]])));
 });
 
 const seen = new Set();
@@ -29,8 +31,11 @@ for (const { method, path } of rows) {
   seen.add(key);
 }
 
+/** @param {string} value */
 const text = (value) => `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
+/** @param {string} value */
 const yes = (value) => value === 'yes';
+/** @param {Row} row */
 const route = (row) =>
   `  { method: ${text(row.method)}, path: ${text(row.path)}, feature: ${text(row.feature)}, kind: ${text(row.kind)}, ` +
   `isIn60: ${yes(row.in60)}, isIn01: ${yes(row.in01)}, extension: ${text(row.extension)} },`;

@@ -30,6 +30,7 @@ if (check && stale > 0) {
   process.exit(1);
 }
 
+/** @param {string} path */
 function readOrEmpty(path) {
   try {
     return readFileSync(join(root, path), 'utf8');

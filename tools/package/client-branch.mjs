@@ -11,10 +11,14 @@ import { root } from './place.mjs';
 
 export const CLIENT_BRANCH = 'client-library';
 
-/** @param repository Gets the branch. @returns What was written: `client-library COMMIT`. */
+/**
+ * @param {string} repository The repository that gets the branch.
+ * @returns The line `client-library COMMIT`.
+ */
 export function commitClientBranch(repository = root) {
   const staged = stageClientLibrary();
   const scratch = mkdtempSync(join(tmpdir(), 'incus-client-branch-'));
+  /** @param {readonly string[]} args @param {NodeJS.ProcessEnv} env */
   const git = (args, env = {}) =>
     execFileSync('git', args, {
       cwd: repository,

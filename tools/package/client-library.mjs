@@ -9,10 +9,13 @@ import { packNpm, root } from './place.mjs';
 
 const library = join(root, 'libs/client');
 
-/** @param out Where the tarball goes. @returns Its path. */
+/**
+ * @param {string} out The directory for the tarball.
+ * @returns The path of the tarball.
+ */
 export const packClientLibrary = (out) => packNpm(stageClientLibrary(), out);
 
-/** Lays out the package as it is installed. @returns Its folder. */
+/** Lays out the package as it is installed. @returns Its directory. */
 export function stageClientLibrary() {
   const staged = join(root, '.build/client-library');
   rmSync(staged, { recursive: true, force: true });
@@ -46,12 +49,16 @@ function manifest() {
   };
 }
 
-/** Copies a module and all that it imports. Names look like `client/index`, for `libs/client/dist/index`. */
+/**
+ * Copies a module and all that it imports. Names look like `client/index`, for `libs/client/dist/index`.
+ * @param {string} entry
+ * @param {string} extension
+ * @param {string} target
+ */
 function copyModules(entry, extension, target) {
   const copied = new Set([entry]);
   for (const name of copied) {
-    const [, lib, path] = /^([^/]+)\/(.*)$/.exec(name);
-    const source = join(root, 'libs', lib, 'dist', `${path}${extension}`);
+    const source = join(root, 'libs', `${name.replace('/', '/dist/')}${extension}`);
     if (!existsSync(source)) throw new Error(`${source} is missing: run 'npm run build' first`);
     const text = readFileSync(source, 'utf8').replace(/^\/\/# sourceMappingURL=.*\n?/m, '');
     const rewritten = text.replace(/(\bfrom |\bimport\(|^import )(['"])([^'"\n]+)\2/gm, (whole, before, quote, specifier) => {
@@ -66,7 +73,11 @@ function copyModules(entry, extension, target) {
   }
 }
 
-/** Undefined for what comes with Node. Anything else would be a dependency. */
+/**
+ * Resolves an import to a module name, or to undefined for Node's own modules. Throws for any other package.
+ * @param {string} specifier
+ * @param {string} from
+ */
 function moduleOf(specifier, from) {
   if (specifier.startsWith('node:')) return undefined;
   if (specifier.startsWith('.')) return join(dirname(from), specifier).replace(/\.js$/, '');

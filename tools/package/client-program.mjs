@@ -16,7 +16,10 @@ function program() {
   return readFileSync(PROGRAM, 'utf8');
 }
 
-/** @param out Where the tarball goes. @returns Its path. */
+/**
+ * @param {string} out The directory for the tarball.
+ * @returns The path of the tarball.
+ */
 export function packClientNpm(out) {
   const staged = join(root, '.build/client-npm');
   rmSync(staged, { recursive: true, force: true });
@@ -53,8 +56,8 @@ const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 /**
  * Node reads the program from its own executable (https://nodejs.org/api/single-executable-applications.html). The executables
  * of other systems are fetched from npm, of the major version that runs this.
- *
- * @param out Where they go. @returns Their paths, one a line.
+ * @param {string} out The directory for the executables.
+ * @returns Their paths, one per line.
  */
 export function packClientExecutables(out) {
   const work = join(root, '.build/client-executables');
@@ -64,7 +67,7 @@ export function packClientExecutables(out) {
   const [major] = process.versions.node.split('.');
   const wanted = Object.values(SYSTEMS).map(({ from }) => `${from}@${major}`);
   writeFileSync(join(work, 'package.json'), '{ "private": true }\n');
-  // By force: most are for other systems than this one.
+  // --force lets npm install packages for other platforms.
   const npm = [
     'install',
     '--ignore-scripts',
@@ -79,7 +82,10 @@ export function packClientExecutables(out) {
   writeFileSync(join(work, 'incus.cjs'), program());
   const recipe = { main: 'incus.cjs', output: 'incus.blob', disableExperimentalSEAWarning: true };
   writeFileSync(join(work, 'recipe.json'), JSON.stringify(recipe));
-  // What they print is shown when they fail: they warn of much that does not matter.
+  /**
+   * Shows the output only on failure, because these programs print many harmless warnings.
+   * @param {...string} args
+   */
   const node = (...args) => execFileSync(process.execPath, args, { cwd: work, stdio: 'pipe' });
   node('--experimental-sea-config', 'recipe.json');
   const made = [];

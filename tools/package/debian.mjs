@@ -26,11 +26,25 @@ import { gzipSync } from 'node:zlib';
 import { thirdParties } from './licences.mjs';
 import { root } from './place.mjs';
 
+/**
+ * @typedef {object} Recipe
+ * @property {string} summary
+ * @property {string} details
+ * @property {(stage: Stage) => void} fill
+ * @property {() => string} [version] The default is the project's version.
+ * @property {() => string} [copyright] The path of the licence. The default is the project's.
+ * @property {(version: string) => string[]} [depends]
+ * @property {Record<string, string>} [fields] More fields for the control file.
+ * @property {readonly string[]} [scripts] Maintainer scripts in deploy/debian.
+ * @property {readonly string[]} [conffiles]
+ */
+
 const HOME = 'usr/lib/incus-ts';
 const MAINTAINER = 'The incus-ts developers <incus-ts@localhost>';
 /** zstd at this level takes a sixth of the time of xz, for a quarter more bytes. */
 const COMPRESSION = ['-Zzstd', '-z9'];
 const nodeMajor = Number(process.versions.node.split('.')[0]);
+/** @param {string} program @param {...string} args */
 const run = (program, ...args) => execFileSync(program, args, { cwd: root, encoding: 'utf8' }).trim();
 
 /** Native add-ons and what they load; everything else is in the bundles. */
@@ -49,19 +63,24 @@ const COMPLETIONS = {
   fish: 'usr/share/fish/vendor_completions.d/incus.fish',
 };
 
+/** @type {string | undefined} */
 let work;
-/** Of this process: two may make packages at the same time. */
+/** Each process has its own work directory, because two may build packages at the same time. */
 function workFolder() {
   if (work === undefined) {
     mkdirSync(join(root, '.build'), { recursive: true });
-    work = mkdtempSync(join(root, '.build/debian-'));
-    chmodSync(work, 0o755);
-    process.once('exit', () => rmSync(work, { recursive: true, force: true }));
+    const made = mkdtempSync(join(root, '.build/debian-'));
+    chmodSync(made, 0o755);
+    process.once('exit', () => rmSync(made, { recursive: true, force: true }));
+    work = made;
   }
   return work;
 }
 
-/** Runs the command line that is packed, with no configuration but its own. */
+/**
+ * Runs the command line that is packed, with no configuration but its own.
+ * @param {...string} args
+ */
 function client(...args) {
   const home = join(workFolder(), 'client-home');
   mkdirSync(home, { recursive: true });
@@ -76,6 +95,7 @@ export const DAEMON_DEPENDENCIES = [
   ...['rsync', 'acl', 'attr', 'tar', 'gzip', 'isal', 'xz-utils', 'zstd', 'squashfs-tools', 'squashfs-tools-ng', 'ca-certificates'],
 ];
 
+/** @type {Record<string, Recipe>} */
 const PACKAGES = {
   'incus-ts-node': {
     summary: 'Node.js for Incus in TypeScript',
@@ -159,12 +179,14 @@ function commitVersion() {
 const commitSeconds = () => Number(process.env.SOURCE_DATE_EPOCH ?? run('git', 'log', '-1', '--format=%ct'));
 
 /**
- * @param out Where the package goes.
- * @param ourVersion Of daemon and command line; the last commit's when absent.
- * @returns Its path.
+ * @param {string} name
+ * @param {string} out The directory for the package.
+ * @param {string} ourVersion The version of daemon and client. The default comes from the last commit.
+ * @returns The path of the package.
  */
 export function packDebian(name, out, ourVersion = commitVersion()) {
   const recipe = PACKAGES[name];
+  if (recipe === undefined) throw new Error(`Unknown Debian package "${name}"`);
   const version = recipe.version?.() ?? ourVersion;
   const architecture = run('dpkg', '--print-architecture');
   const stage = new Stage(join(workFolder(), name));
@@ -192,15 +214,20 @@ export function packDebian(name, out, ourVersion = commitVersion()) {
 
 /** The tree that becomes a package. */
 class Stage {
-  /** Programs and libraries, for what they need of the system. */
+  /**
+   * The ELF files, whose shared libraries become dependencies.
+   * @type {string[]}
+   */
   binaries = [];
 
+  /** @param {string} folder */
   constructor(folder) {
     this.folder = folder;
     rmSync(folder, { recursive: true, force: true });
     this.makeFolder('DEBIAN');
   }
 
+  /** @param {string} path */
   makeFolder(path) {
     if (path === '.' || existsSync(join(this.folder, path))) return;
     this.makeFolder(dirname(path));
@@ -208,7 +235,10 @@ class Stage {
     chmodSync(join(this.folder, path), 0o755);
   }
 
-  /** An empty folder beside the tree. */
+  /**
+   * An empty directory beside the tree.
+   * @param {string} name
+   */
   scratch(name) {
     const folder = join(this.folder, '..', name);
     rmSync(folder, { recursive: true, force: true });
@@ -216,25 +246,29 @@ class Stage {
     return folder;
   }
 
+  /** @param {string} source @param {string} target */
   add(source, target, mode = 0o644) {
     const from = join(source.startsWith('/') ? '/' : root, source);
     if (!existsSync(from)) throw new Error(`${source} is missing: run 'npm run build' first`);
     this.write(readFileSync(from), target, mode);
   }
 
+  /** @param {string | Buffer} content @param {string} target */
   write(content, target, mode = 0o644) {
     this.makeFolder(dirname(target));
     const path = join(this.folder, target);
     writeFileSync(path, content);
     chmodSync(path, mode);
-    if (content.subarray?.(0, 4).toString('latin1') === '\x7fELF') this.binaries.push(path);
+    if (typeof content !== 'string' && content.toString('latin1', 0, 4) === '\x7fELF') this.binaries.push(path);
   }
 
+  /** @param {string} to @param {string} target */
   link(to, target) {
     this.makeFolder(dirname(target));
     symlinkSync(to, join(this.folder, target));
   }
 
+  /** @param {string} source @param {string} target @param {(path: string) => boolean} isWanted */
   addFolder(source, target, isWanted = () => true) {
     const from = join(root, source);
     for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
@@ -243,6 +277,7 @@ class Stage {
     }
   }
 
+  /** @param {string} name @param {RegExp} wanted */
   addModule(name, wanted) {
     this.addFolder(`node_modules/${name}`, `${HOME}/node_modules/${name}`, (path) => wanted.test(path));
   }
@@ -255,12 +290,14 @@ class Stage {
     writeFileSync(join(work, 'debian/control'), 'Source: incus-ts\n\nPackage: incus-ts\nArchitecture: any\n');
     const args = ['-O', '--warnings=0', ...this.binaries.map((path) => `-e${path}`)];
     const found = execFileSync('dpkg-shlibdeps', args, { cwd: work, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-    return /^shlibs:Depends=(.*)$/m.exec(found)?.[1].split(', ') ?? [];
+    return /^shlibs:Depends=(.*)$/m.exec(found)?.[1]?.split(', ') ?? [];
   }
 
+  /** @param {Record<string, string>} fields */
   control(fields) {
     const kilobytes = this.files().reduce((sum, path) => sum + Math.ceil(lstatSync(path).size / 1024), 0);
     const sums = this.files().filter((path) => lstatSync(path).isFile());
+    /** @param {string} path */
     const line = (path) => `${createHash('md5').update(readFileSync(path)).digest('hex')}  ${relative(this.folder, path)}\n`;
     this.write(sums.map(line).join(''), 'DEBIAN/md5sums');
     return Object.entries({ 'Installed-Size': String(kilobytes), ...fields })
@@ -278,17 +315,18 @@ class Stage {
       .filter((path) => !lstatSync(path).isDirectory());
   }
 
+  /** @param {number} seconds */
   setTimes(seconds) {
     const paths = readdirSync(this.folder, { recursive: true }).map((path) => join(this.folder, String(path)));
-    // The deepest first, for a change inside a folder changes its time.
+    // Deepest first, because a change inside a directory updates its time.
     for (const path of [...paths, this.folder].sort((a, b) => b.length - a.length)) lutimesSync(path, seconds, seconds);
   }
 }
 
-/** Comes with Node, as a package or as an archive. */
+/** Finds Node's licence, whether Node came from a package or from an archive. */
 function nodeCopyright() {
   const places = ['/usr/share/doc/nodejs/copyright', join(dirname(realpathSync(process.execPath)), '../LICENSE')];
   const found = places.find((path) => existsSync(path));
-  if (found === undefined) throw new Error(`There is no licence with ${process.execPath}: it may not be given to others without`);
+  if (found === undefined) throw new Error(`Could not find the licence of ${process.execPath}, which must be distributed with it`);
   return found;
 }

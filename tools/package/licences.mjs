@@ -1,10 +1,11 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readLock } from '../build/lock-file.mjs';
 import { root } from './place.mjs';
 
 /** The licences of everything that is in the bundles or beside them. */
 export function thirdParties() {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  const { packages } = readLock();
   const texts = [];
   for (const [place, { version, license, dev, link }] of Object.entries(packages)) {
     if (!place.startsWith('node_modules/') || dev || link || !existsSync(join(root, place))) continue;

@@ -1,6 +1,6 @@
 /**
- * Signs an executable for macOS ad hoc: with the hashes of its pages and nobody's name, as linkers do. Apple's own processors
- * start no program without. The layout is that of `cs_blobs.h` in Apple's xnu.
+ * Signs an executable for macOS ad hoc: with page hashes and no identity, as linkers do. Apple silicon
+ * runs only signed programs. The layout is that of `cs_blobs.h` in Apple's xnu.
  */
 import { createHash } from 'node:crypto';
 
@@ -18,18 +18,23 @@ const SUPER_BYTES = 24;
 const FLAGS = 0x20002;
 const SEGMENT_ALIGNMENT = 0x4000;
 
+/** @param {number} size @param {number} to */
 const aligned = (size, to) => Math.ceil(size / to) * to;
 
-/** @param program An unsigned 64-bit Mach-O. @param identifier Its name in the signature. @returns It, signed. */
+/**
+ * @param {Buffer} program An unsigned 64-bit Mach-O.
+ * @param {string} identifier Its name in the signature.
+ * @returns {Buffer} The signed program.
+ */
 export function signMachO(program, identifier) {
   if (program.readUInt32LE(0) !== MAGIC_64) throw new Error('Not a 64-bit Mach-O executable');
   const commands = [...loadCommands(program)];
+  /** @param {string} name */
   const segment = (name) => commands.find(({ type, at }) => type === SEGMENT && nameAt(program, at + 8) === name)?.at;
   const [text, linkEdit] = [segment('__TEXT'), segment('__LINKEDIT')];
   if (text === undefined || linkEdit === undefined) throw new Error('The executable has no __TEXT or __LINKEDIT segment');
   if (commands.some(({ type }) => type === CODE_SIGNATURE)) throw new Error('The executable is signed already');
-  const { at, size } = commands.at(-1);
-  const end = at + size;
+  const end = commands.reduce((sum, { size }) => sum + size, HEADER_BYTES);
   if (program.subarray(end, end + CODE_SIGNATURE_BYTES).some((byte) => byte !== 0))
     throw new Error('The header of the executable has no room for a signature');
 
@@ -50,6 +55,7 @@ export function signMachO(program, identifier) {
   signed.writeBigUInt64LE(BigInt(linkEditBytes), linkEdit + 48);
 
   const signature = signed.subarray(codeBytes);
+  /** @param {readonly number[]} values @param {number} at */
   const words = (values, at) => values.forEach((value, index) => signature.writeUInt32BE(value, at + index * 4));
   words([0xfade0cc0, SUPER_BYTES + directoryBytes, 1, 0, SUPER_BYTES], 0);
   const directory = signature.subarray(SUPER_BYTES);
@@ -68,6 +74,7 @@ export function signMachO(program, identifier) {
   return signed;
 }
 
+/** @param {Buffer} program */
 function* loadCommands(program) {
   let at = HEADER_BYTES;
   for (let left = program.readUInt32LE(16); left > 0; left--) {
@@ -77,4 +84,5 @@ function* loadCommands(program) {
   }
 }
 
+/** @param {Buffer} program @param {number} at */
 const nameAt = (program, at) => program.toString('latin1', at, at + 16).replace(/\0.*$/s, '');

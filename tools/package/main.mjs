@@ -20,12 +20,12 @@ import { packClientExecutables, packClientNpm } from './client-program.mjs';
 import { DEBIAN_PACKAGES, packDebian } from './debian.mjs';
 import { root } from './place.mjs';
 
-const options = {
+const options = /** @type {const} */ ({
   out: { type: 'string', default: join(root, 'dist') },
   version: { type: 'string' },
   'quickjs-optional': { type: 'boolean', default: false },
   repository: { type: 'string', default: root },
-};
+});
 const { positionals, values } = parseArgs({ allowPositionals: true, options });
 const out = resolve(values.out);
 const KINDS = {
@@ -37,6 +37,7 @@ const BY_NAME_ONLY = {
   'client-npm': () => packClientNpm(out),
   'client-executables': () => packClientExecutables(out),
 };
+/** @type {Record<string, () => string>} */
 const all = { ...KINDS, ...BY_NAME_ONLY };
 const unknown = positionals.filter((name) => !Object.hasOwn(all, name));
 if (unknown.length > 0) {
@@ -49,4 +50,4 @@ if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !exists
 Install micromamba or set QUICKJS=DIRECTORY, then run "npm run build" again. To pack without it, add --quickjs-optional.`);
   process.exit(1);
 }
-for (const name of wanted) console.log(all[name]());
+for (const name of wanted) console.log(all[name]?.());

@@ -5,7 +5,11 @@ import { join } from 'node:path';
 /** The top of the repository. */
 export const root = join(import.meta.dirname, '../..');
 
-/** @param folder A package, laid out as it is installed. @param out Where the tarball goes. @returns Its path. */
+/**
+ * @param {string} folder A package, laid out as it is installed.
+ * @param {string} out The directory for the tarball.
+ * @returns The path of the tarball.
+ */
 export function packNpm(folder, out) {
   mkdirSync(out, { recursive: true });
   const packed = execFileSync('npm', ['pack', '--json', '--loglevel=error', '--pack-destination', out], { cwd: folder, encoding: 'utf8' });

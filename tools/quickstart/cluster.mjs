@@ -5,10 +5,17 @@ import { failover } from './failover.mjs';
 import { importImage } from './image.mjs';
 import { MEMBERS, membersOf } from './members.mjs';
 
+/**
+ * @import { Cluster } from '@incus/api/cluster/cluster.js'
+ * @import { Daemon } from './daemon.mjs'
+ * @import { Members } from './members.mjs'
+ */
+
 const NETWORK = 'incusbr0';
 const ADDRESS_MS = 15_000;
 const VOTERS_MS = 30_000;
 
+/** @param {import('./place.mjs').Place} place @param {{ kills: boolean }} options */
 export async function cluster(place, { kills }) {
   const begun = Date.now();
   const { daemons, addresses, namespaces } = membersOf(place);
@@ -39,6 +46,7 @@ Kill the leader again; stop and remove everything:
   npm run quickstart -- --stop`);
 }
 
+/** @param {Daemon} first */
 function initialize(first) {
   say('Creating a storage pool, a bridge and the default profile on the first one');
   const input = `storage_pools:
@@ -56,38 +64,51 @@ profiles:
   first.incus(['admin', 'init', '--preseed'], { input });
 }
 
-/** @returns Whether there was something to do. */
+/**
+ * @param {Members} daemons
+ * @param {readonly string[]} addresses
+ * @returns Whether a member was added.
+ */
 async function form(daemons, addresses) {
-  const isMember = async (daemon) => (await daemon.call('GET', '/1.0/cluster'))?.enabled === true;
   const [first] = daemons;
   let isNew = false;
   for (const [index, daemon] of daemons.entries()) {
-    if (await isMember(daemon)) continue;
+    /** @type {Cluster | undefined} */
+    const state = await daemon.call('GET', '/1.0/cluster');
+    if (state?.enabled === true) continue;
     isNew = true;
-    const name = MEMBERS[index];
+    const [name, address] = [MEMBERS[index], addresses[index]];
+    if (name === undefined || address === undefined) throw new Error(`${daemon.dir} has no address: run "npm run quickstart -- --stop"`);
     const started = Date.now();
     if (daemon === first) {
-      first.incus(['config', 'set', 'core.https_address', addresses[0]]);
+      first.incus(['config', 'set', 'core.https_address', address]);
       first.incus(['cluster', 'enable', name]);
-      say(`"${name}" is a cluster of one at ${addresses[0]} (${seconds(started)})`);
+      say(`"${name}" is a cluster of one at ${address} (${seconds(started)})`);
     } else {
       const token = first.lines(['cluster', 'add', name, '--quiet']).at(-1);
-      const input = `cluster:\n  enabled: true\n  server_address: ${addresses[index]}\n  cluster_token: ${token}\n`;
+      const input = `cluster:\n  enabled: true\n  server_address: ${address}\n  cluster_token: ${token}\n`;
       daemon.incus(['admin', 'init', '--preseed'], { input });
-      say(`"${name}" has joined by its token from ${addresses[index]} (${seconds(started)})`);
+      say(`"${name}" has joined by its token from ${address} (${seconds(started)})`);
     }
   }
-  const votersOf = async () =>
-    ((await first.call('GET', '/1.0/cluster/members?recursion=1')) ?? []).filter(({ roles }) => roles.includes('database'));
+  const votersOf = async () => ((await first.members()) ?? []).filter(({ roles }) => roles.includes('database'));
   if (!(await until(async () => (await votersOf()).length === daemons.length, VOTERS_MS)))
     console.log('Not every member votes yet: see the table.');
   return isNew;
 }
 
-/** One container on each member: the scheduler takes the member with the fewest. */
+/**
+ * One container on each member: the scheduler takes the member with the fewest.
+ * @param {Members} daemons
+ * @param {string} image
+ */
 async function launch(daemons, image) {
   const [first] = daemons;
-  const states = new Map(first.lines(['list', '--format', 'csv', '--columns', 'ns']).map((line) => line.split(',')));
+  const states = new Map(
+    first
+      .lines(['list', '--format', 'csv', '--columns', 'ns'])
+      .map((line) => /** @type {[name: string, state: string]} */ (line.split(','))),
+  );
   const names = MEMBERS.map((_, index) => `c${index + 1}`);
   const absent = names.filter((name) => !states.has(name));
   if (absent.length > 0) say(`Launching unprivileged containers ${absent.join(', ')} from one image, wherever there is room`);

@@ -1,14 +1,23 @@
-/** Programs that are started, and what is said about it. */
+/** Runs programs and prints progress. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
+/** @typedef {Omit<import('node:child_process').SpawnSyncOptions, 'encoding'> & { mayFail?: boolean }} RunOptions */
+
 export const ROOT = join(import.meta.dirname, '../..');
 
+/** @param {string} text */
 export const say = (text) => console.log(`\n==> ${text}`);
 
+/** @param {number} sinceMs */
 export const seconds = (sinceMs) => `${((Date.now() - sinceMs) / 1000).toFixed(1)} s`;
 
-/** Runs a program to its end; one that fails ends this one with what it said, unless `mayFail`. */
+/**
+ * Runs a program. If it fails, prints its output and exits, unless `mayFail` is set.
+ * @param {string} program
+ * @param {readonly string[]} args
+ * @param {RunOptions} options
+ */
 export function run(program, args, options = {}) {
   const result = spawnSync(program, args, { cwd: ROOT, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024, ...options });
   if (result.status !== 0 && options.mayFail !== true) {
@@ -18,9 +27,14 @@ export function run(program, args, options = {}) {
   return result;
 }
 
+/** @param {string} program @param {readonly string[]} args */
 export const succeeds = (program, args) => run(program, args, { mayFail: true }).status === 0;
 
-/** Waits for something that becomes true; false when it did not in time. */
+/**
+ * Waits until a condition holds. Returns false on timeout.
+ * @param {() => boolean | undefined | Promise<boolean | undefined>} holds
+ * @param {number} timeoutMs
+ */
 export async function until(holds, timeoutMs, pauseMs = 50) {
   const deadline = Date.now() + timeoutMs;
   while (!(await holds())) {

@@ -1,16 +1,24 @@
-/** Kills the leader with its containers running, shows that the others go on, and brings it back. */
+/** Kills the leader with its containers running, shows that the other members keep working, and restarts it. */
 import { say, seconds, until } from './command.mjs';
 import { MEMBERS } from './members.mjs';
+
+/**
+ * @import { Instance } from '@incus/api/instances/instance.js'
+ * @import { InstanceState } from '@incus/api/instances/instance-state.js'
+ * @import { Profile } from '@incus/api/projects/profile.js'
+ */
 
 const WAIT_MS = 60_000;
 const NOTICE_MS = 10_000;
 
+/** @param {import('./members.mjs').Members} daemons */
 export async function failover(daemons) {
-  const members = await daemons[0].call('GET', '/1.0/cluster/members?recursion=1');
+  const members = await daemons[0].members();
   const leader = (members ?? []).find(({ roles }) => roles.includes('database-leader'))?.server_name;
-  if (leader === undefined) throw new Error('the cluster does not say who leads');
+  if (leader === undefined) throw new Error('the cluster reports no leader');
   const victim = daemons[MEMBERS.indexOf(leader)];
   const other = daemons.find((daemon) => daemon !== victim);
+  if (victim === undefined || other === undefined) throw new Error(`the leader "${leader}" is not a member that the quickstart created`);
   const before = await containersOf(other, leader);
 
   await other.call('PATCH', '/1.0/profiles/default', { config: { 'user.quickstart': 'before' } });
@@ -25,9 +33,7 @@ export async function failover(daemons) {
   if (!(await until(write, WAIT_MS, 5))) throw new Error('nothing could be written without the leader');
   console.log(`Written ${Date.now() - killed} ms after the kill${tries === 1 ? '' : ` (${tries} tries)`}.`);
   const isAway = async () =>
-    (await other.call('GET', '/1.0/cluster/members?recursion=1'))?.some(
-      ({ server_name, message }) => server_name === leader && !/fully operational/i.test(message),
-    );
+    (await other.members())?.some(({ server_name, message }) => server_name === leader && !/fully operational/i.test(message));
   await until(isAway, NOTICE_MS);
   other.shown(['cluster', 'list']);
 
@@ -35,11 +41,14 @@ export async function failover(daemons) {
   const restarted = Date.now();
   victim.launch();
   await victim.waitReady();
-  const isBack = async () => (await victim.call('GET', '/1.0/profiles/default'))?.config['user.quickstart'] === 'after';
+  const isBack = async () => {
+    /** @type {Profile | undefined} */
+    const profile = await victim.call('GET', '/1.0/profiles/default');
+    return profile?.config['user.quickstart'] === 'after';
+  };
   if (!(await until(isBack, WAIT_MS))) throw new Error('the member did not catch up');
   console.log(`It knows what was written without it ${seconds(restarted)} after its start.`);
-  const isWhole = async () =>
-    (await other.call('GET', '/1.0/cluster/members?recursion=1'))?.every(({ message }) => /fully operational/i.test(message));
+  const isWhole = async () => (await other.members())?.every(({ message }) => /fully operational/i.test(message));
   await until(isWhole, WAIT_MS);
   const after = await containersOf(victim, leader);
   if (before.length > 0 && JSON.stringify(before) === JSON.stringify(after))
@@ -51,8 +60,16 @@ export async function failover(daemons) {
   other.shown(['list', '--columns', 'ns4L']);
 }
 
+/** @param {import('./daemon.mjs').Daemon} daemon @param {string} member */
 async function containersOf(daemon, member) {
+  /** @type {Instance[]} */
   const instances = (await daemon.call('GET', '/1.0/instances?recursion=1')) ?? [];
   const own = instances.filter(({ location, status }) => location === member && status === 'Running');
-  return Promise.all(own.map(async ({ name }) => ({ name, pid: (await daemon.call('GET', `/1.0/instances/${name}/state`))?.pid })));
+  return Promise.all(
+    own.map(async ({ name }) => {
+      /** @type {InstanceState | undefined} */
+      const state = await daemon.call('GET', `/1.0/instances/${name}/state`);
+      return { name, pid: state?.pid };
+    }),
+  );
 }

@@ -5,6 +5,7 @@ import { ROOT, run, say } from './command.mjs';
 
 const ALIAS = 'quickstart';
 
+/** @param {import('./daemon.mjs').Daemon} daemon */
 export function importImage(daemon) {
   if (daemon.lines(['image', 'list', ALIAS, '--format', 'csv']).length > 0) return ALIAS;
   say('Making a small image from BusyBox and importing it');

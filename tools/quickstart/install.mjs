@@ -1,9 +1,10 @@
-/** What has to be there before a daemon can be started: Debian packages, npm packages, a build that is not old. */
+/** Prepares what the daemon needs: Debian packages, npm packages and a current build. */
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BUILD_PACKAGES, ensurePackages, ensureSubordinateIds, RUN_PACKAGES } from '../debian.mjs';
 import { ROOT, run, say } from './command.mjs';
 
+/** @param {import('./place.mjs').Place} place */
 export function install({ isReal }) {
   if (isReal) {
     ensurePackages([...BUILD_PACKAGES, ...RUN_PACKAGES], say);

@@ -1,27 +1,33 @@
-/** Who the members are and where: in namespaces at port 8443, or all on loopback at ports that are free. */
+/** The members and their addresses: port 8443 in a namespace each, or free ports on loopback. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Daemon } from './daemon.mjs';
 import { Namespaces } from './namespaces.mjs';
 
+/** @typedef {[Daemon, Daemon, Daemon]} Members In the order of MEMBERS. */
+
 export const MEMBERS = ['one', 'two', 'three'];
 const PORT = 8443;
-/** The log of a member listens so far above its API. */
+/** A member's Raft port is its API port plus this offset. */
 const LOG_OFFSET = 10_000;
 const PORT_MAX = 65_535;
 
+/** @param {import('./place.mjs').Place} place */
 export function membersOf(place) {
   const namespaces = place.isReal ? new Namespaces(place.dir, MEMBERS) : undefined;
-  const daemons = MEMBERS.map(
-    (name) => new Daemon(join(place.dir, name), { isReal: place.isReal, within: namespaces?.within(name) ?? [] }),
-  );
+  /** @param {string} name */
+  const daemonOf = (name) => new Daemon(join(place.dir, name), { isReal: place.isReal, within: namespaces?.within(name) ?? [] });
+  const daemons = /** @type {Members} */ (MEMBERS.map(daemonOf));
   const addresses = () =>
     namespaces === undefined ? loopbackAddresses(place.dir) : MEMBERS.map((_, index) => `${namespaces.address(index)}:${PORT}`);
   return { daemons, addresses, namespaces };
 }
 
-/** Chosen once and kept: a member that has joined stays at its address. */
+/**
+ * Chooses the addresses once and stores them, because a member keeps its address after the join.
+ * @param {string} dir
+ */
 async function loopbackAddresses(dir) {
   const file = join(dir, 'addresses');
   if (existsSync(file)) return readFileSync(file, 'utf8').trim().split('\n');
@@ -34,6 +40,7 @@ async function loopbackAddresses(dir) {
   return addresses;
 }
 
+/** @param {number} port @returns {Promise<boolean>} */
 function isFree(port) {
   return new Promise((resolve) => {
     const probe = createServer();

@@ -6,15 +6,18 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { run, succeeds } from './command.mjs';
 
-/** Of everything with a name on this machine. At most 11 characters, for interfaces have 15. */
+/** The prefix of namespace and interface names. At most 11 characters, because an interface name has at most 15. */
 const PREFIX = process.env.INCUS_QUICKSTART_PREFIX ?? 'incusqs';
 const BRIDGE = `${PREFIX}-lan`;
-/** The first one of these that no route of this machine knows. */
+/** The members use the first of these subnets for which the host has no route. */
 const SUBNETS = ['10.133.7', '172.29.133', '192.168.133', '198.18.133'];
+/** @param {string} member */
 const name = (member) => `${PREFIX}-${member}`;
+/** @param {number} index */
 const cable = (index) => `${PREFIX}-m${index + 1}`;
 
 export class Namespaces {
+  /** @param {string} dir @param {readonly string[]} members */
   constructor(dir, members) {
     this.members = members;
     this.handles = join(dir, 'namespaces');
@@ -25,11 +28,16 @@ export class Namespaces {
     return existsSync(this.handles) || this.members.some((member) => existsSync(`/run/netns/${name(member)}`));
   }
 
+  /** @param {number} index */
   address(index) {
     return `${readFileSync(this.subnetFile, 'utf8').trim()}.${index + 1}`;
   }
 
-  /** Program and arguments that run a program in the place of a member. */
+  /**
+   * A command prefix that enters the member's namespaces.
+   * @param {string} member
+   * @returns {[program: string, ...args: string[]]}
+   */
   within(member) {
     return ['nsenter', `--net=/run/netns/${name(member)}`, `--mount=${join(this.handles, member)}`, '--'];
   }
@@ -43,7 +51,7 @@ export class Namespaces {
       run('ip', ['address', 'add', `${this.address(253)}/24`, 'dev', BRIDGE]);
       run('ip', ['link', 'set', BRIDGE, 'up']);
     }
-    // A mount namespace can be kept only where mounts are not passed on to others.
+    // A mount namespace can be bound only below a private mount.
     if (!succeeds('mountpoint', ['-q', this.handles])) {
       run('mount', ['--bind', this.handles, this.handles]);
       run('mount', ['--make-private', this.handles]);
@@ -55,11 +63,13 @@ export class Namespaces {
     return this.members.every((member) => this.isThere(member));
   }
 
+  /** @param {string} member */
   isThere(member) {
     const [program, ...args] = this.within(member);
     return existsSync(`/run/netns/${name(member)}`) && succeeds(program, [...args, 'true']);
   }
 
+  /** @param {string} member @param {number} index */
   makeMember(member, index) {
     if (this.isThere(member)) return;
     this.removeMember(member, index);
@@ -72,27 +82,31 @@ export class Namespaces {
     run('ip', [...inside, 'link', 'set', 'eth0', 'up']);
     const handle = join(this.handles, member);
     writeFileSync(handle, '');
-    // A sysfs shows the network of who mounted it. The control groups below it are the machine's.
+    // sysfs shows the network namespace of the process that mounted it. The cgroups below it stay the host's.
     const script = `old=$(mktemp -d) && mount --rbind /sys/fs/cgroup "$old" && umount -l /sys && mount -t sysfs sysfs /sys &&
       mount --rbind "$old" /sys/fs/cgroup && umount -l "$old" && rmdir "$old"`;
     this.keepMountNamespace(member, handle, script);
   }
 
   /**
-   * Runs a script in a new mount namespace that stays under the name `handle`. Linux keeps only namespaces with a higher
-   * number than the one they are kept in, and since 6.18 each processor gives out numbers of its own: a namespace made by
-   * one processor may have a lower number than ours. One made by the processor that made ours never has.
+   * Runs a script in a new mount namespace, which is bound to the file `handle`. Linux binds a namespace only if its ID is higher than
+   * that of the current one. Since 6.18 each CPU assigns its own IDs, so this tries each CPU: the one that created the current namespace
+   * always assigns a higher ID.
+   * @param {string} member
+   * @param {string} handle
+   * @param {string} script
    */
   keepMountNamespace(member, handle, script) {
     const make = ['unshare', `--mount=${handle}`, '--propagation=slave', 'sh', '-ec', script];
+    /** @param {number} processor */
     const inNetwork = (processor) => [`--net=/run/netns/${name(member)}`, 'taskset', '-c', String(processor), ...make];
     const processors = allowedProcessors();
-    const last = processors.pop();
+    const last = processors.pop() ?? 0;
     if (processors.some((processor) => succeeds('nsenter', inNetwork(processor)))) return;
     run('nsenter', inNetwork(last));
   }
 
-  /** What still runs in the namespaces, which are nobody else's. */
+  /** The PIDs that still run in the namespaces. Only the quickstart starts processes there. */
   leftOver() {
     return this.members.flatMap((member) => {
       const { stdout } = run('ip', ['netns', 'pids', name(member)], { mayFail: true });
@@ -107,6 +121,7 @@ export class Namespaces {
     if (existsSync(this.handles)) rmSync(this.handles, { recursive: true, force: true });
   }
 
+  /** @param {string} member @param {number} index */
   removeMember(member, index) {
     run('umount', ['-l', join(this.handles, member)], { mayFail: true });
     if (existsSync(`/sys/class/net/${cable(index)}`)) run('ip', ['link', 'delete', cable(index)]);
@@ -114,17 +129,18 @@ export class Namespaces {
   }
 }
 
-/** Numbers of the processors on which this process may run. */
+/** The CPUs on which this process may run. */
 function allowedProcessors() {
-  const [, list] = /^Cpus_allowed_list:\s*(\S+)$/m.exec(readFileSync('/proc/self/status', 'utf8'));
+  const [, list = '0'] = /^Cpus_allowed_list:\s*(\S+)$/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
   return list.split(',').flatMap((range) => {
-    const [first, last = first] = range.split('-').map(Number);
+    const [first = 0, last = first] = range.split('-').map(Number);
     return Array.from({ length: last - first + 1 }, (_, index) => first + index);
   });
 }
 
 function freeSubnet() {
   const free = SUBNETS.find((subnet) => {
+    /** @type {{ dst: string }[]} */
     const routes = JSON.parse(run('ip', ['-j', '-4', 'route', 'show', 'match', `${subnet}.1`]).stdout || '[]');
     return routes.every(({ dst }) => dst === 'default');
   });

@@ -4,10 +4,12 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { isDebian, isRoot } from '../debian.mjs';
 
+/** @typedef {{ dir: string, isReal: boolean, whyFake: string | undefined }} Place */
+
 const REAL_DIR = '/var/lib/incus-quickstart';
 const FAKE_DIR = join(homedir(), '.cache', 'incus-quickstart');
 
-/** @returns {{ dir: string, isReal: boolean, whyFake: string | undefined }} */
+/** @param {{ isFake: boolean }} options @returns {Place} */
 export function choosePlace({ isFake }) {
   const whyFake = reason(isFake);
   const isReal = whyFake === undefined;
@@ -18,13 +20,19 @@ export function choosePlace({ isFake }) {
   process.exit(1);
 }
 
-/** Before anything is made, so that a later stop knows what it will find. */
+/**
+ * Records the driver before anything is created, so that `--stop` knows what to remove.
+ * @param {Place} place
+ */
 export function claim({ dir, isReal }) {
   mkdirSync(dir, { recursive: true, mode: 0o711 });
   writeFileSync(join(dir, 'containers'), `${driver(isReal)}\n`);
 }
 
-/** Every place where the quickstart left something. */
+/**
+ * Every place where the quickstart left something.
+ * @returns {Place[]}
+ */
 export function placesMade() {
   const dirs = process.env.INCUS_QUICKSTART_DIR === undefined ? [REAL_DIR, FAKE_DIR] : [process.env.INCUS_QUICKSTART_DIR];
   return dirs.flatMap((dir) => {
@@ -33,15 +41,18 @@ export function placesMade() {
   });
 }
 
+/** @param {boolean} isReal */
 const driver = (isReal) => (isReal ? 'real' : 'fake');
 
+/** @param {string} dir */
 function driverOf(dir) {
   const file = join(dir, 'containers');
   return existsSync(file) ? readFileSync(file, 'utf8').trim() : undefined;
 }
 
+/** @param {boolean} isFake */
 function reason(isFake) {
   if (isFake) return 'As asked';
   if (!isRoot()) return 'Containers need root';
-  return isDebian() ? undefined : 'This is no Debian, so LXC cannot be installed';
+  return isDebian() ? undefined : 'This system is not Debian, so LXC cannot be installed';
 }

@@ -4,12 +4,16 @@ import { ROOT, say, seconds, until } from './command.mjs';
 import { Daemon } from './daemon.mjs';
 import { importImage } from './image.mjs';
 
+/** @import { Place } from './place.mjs' */
+
 export const SINGLE_BRIDGE = 'incusqs0';
 const INSTANCE = 'first';
 const ADDRESS_MS = 15_000;
 
+/** @param {Place} place */
 export const singleDaemon = (place) => new Daemon(join(place.dir, 'single'), place);
 
+/** @param {Place} place */
 export async function single(place) {
   const daemon = singleDaemon(place);
   const started = Date.now();
@@ -32,6 +36,7 @@ Stop and remove everything again:
   npm run quickstart -- --stop`);
 }
 
+/** @param {Daemon} daemon */
 function initialize(daemon) {
   say('Creating a storage pool, a bridge and the default profile');
   const input = `storage_pools:
@@ -49,7 +54,9 @@ profiles:
   daemon.incus(['admin', 'init', '--preseed'], { input });
 }
 
+/** @param {Daemon} daemon @param {string} image */
 async function launch(daemon, image) {
+  /** @param {string} column */
   const show = (column) => daemon.lines(['list', `^${INSTANCE}$`, '--format', 'csv', '--columns', column])[0] ?? '';
   const state = show('s');
   if (state === 'RUNNING') return;

@@ -1,11 +1,14 @@
-/** Takes everything away that the quickstart made: containers, processes, namespaces, bridges, mounts, folders. */
+/** Removes everything that the quickstart created: containers, processes, namespaces, bridges, mounts, directories. */
 import { readFileSync, rmSync } from 'node:fs';
 import { run, say, until } from './command.mjs';
 import { membersOf } from './members.mjs';
 import { SINGLE_BRIDGE, singleDaemon } from './single.mjs';
 
+/** @import { Daemon } from './daemon.mjs' */
+
 const END_MS = 10_000;
 
+/** @param {import('./place.mjs').Place} place */
 export async function stop(place) {
   const { daemons, namespaces } = membersOf(place);
   if (singleDaemon(place).exists) await stopSingle(singleDaemon(place));
@@ -15,6 +18,7 @@ export async function stop(place) {
   console.log(`Removed ${place.dir}.${place.isReal ? ' Installed Debian packages stay.' : ''}`);
 }
 
+/** @param {Daemon} daemon */
 async function stopSingle(daemon) {
   if (!daemon.answers && daemon.isReal) {
     daemon.launch();
@@ -33,7 +37,11 @@ async function stopSingle(daemon) {
   await daemon.stop();
 }
 
-/** Containers by the cluster, if it still is one; everything else goes with the namespaces. */
+/**
+ * Deletes the containers through the API if the cluster still answers. Everything else disappears with the namespaces.
+ * @param {import('./members.mjs').Members} daemons
+ * @param {import('./namespaces.mjs').Namespaces | undefined} namespaces
+ */
 async function stopCluster(daemons, namespaces) {
   if (namespaces !== undefined && daemons.every((daemon) => daemon.exists)) {
     namespaces.make();
@@ -52,21 +60,26 @@ async function stopCluster(daemons, namespaces) {
   namespaces.remove();
 }
 
+/** @param {Daemon} daemon */
 function deleteInstances(daemon) {
   const { stdout, status } = daemon.incus(['list', '--format', 'csv', '--columns', 'n'], { mayFail: true });
   if (status !== 0) return console.log('The cluster does not answer: its containers are killed.');
   for (const name of stdout.split('\n').filter(Boolean)) daemon.incus(['delete', '--force', name], { mayFail: true });
 }
 
+/** @param {number} pid */
 function kill(pid) {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It ended by itself meanwhile.
+    // The process has already exited.
   }
 }
 
-/** Deepest first; of mounts that a crash left. */
+/**
+ * Unmounts what a crash left behind, deepest first.
+ * @param {string} dir
+ */
 function unmountBelow(dir) {
   const points = readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
