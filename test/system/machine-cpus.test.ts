@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals';
@@ -66,8 +67,15 @@ async function start(host: QemuHost, spec: VmSpec, from?: QmpClient, more: reado
     ...[...cpuWords(plan), ...memoryWords(plan), ...more, ...(from === undefined ? [] : ['-incoming', 'defer'])],
   ];
   processes.push(spawn(host.program, words, { cwd: directory, stdio: ['ignore', 'ignore', 'inherit'] }));
-  await until(() => existsSync(join(directory, socket)), 30_000, 'QEMU to listen');
-  return QmpClient.open(await connectToSocket(directory, socket));
+  // The socket exists before QEMU listens on it.
+  const connected: Socket[] = [];
+  const connects = (): Promise<boolean> =>
+    connectToSocket(directory, socket).then(
+      (opened) => connected.push(opened) > 0,
+      () => false,
+    );
+  await until(connects, 30_000, 'QEMU to listen');
+  return QmpClient.open(connected[0]!);
 }
 
 async function migrate(host: QemuHost, spec: VmSpec, from: QmpClient): Promise<QmpClient> {

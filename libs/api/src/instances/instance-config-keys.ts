@@ -58,7 +58,9 @@ const memoryLimit: Check = (value) => {
     return percent.value === 0n ? "Memory limit can't be 0%" : undefined;
   }
   const error = byteSizeError(value);
-  if (error !== undefined) return error;
+  // The short units of QEMU and Kubernetes, such as `4G` and `512Mi`.
+  const [, number, unit] = /^(\d+)([KMGT])i?$/i.exec(value) ?? [];
+  if (error !== undefined) return unit === undefined ? error : `${error}. Did you mean ${number}${unit.toUpperCase()}iB?`;
   return parseByteSize(value) === 0 ? "Memory limit can't be 0" : undefined;
 };
 

@@ -28,6 +28,7 @@ describe('instance configuration', () => {
     ['limits.cpu', 'cores=1000,threads=1000', 'CPU topology has more than 65536 CPUs'],
     ['limits.cpu', 'cores=2', 'CPU topology syntax for limits.cpu is only supported for virtual machines'],
     ['limits.memory', 'abc', 'Invalid value: abc'],
+    ['limits.memory', '4G', 'Invalid value: 4G. Did you mean 4GiB?'],
     ['limits.memory', '0%', "Memory limit can't be 0%"],
     ['limits.memory', '0', "Memory limit can't be 0"],
     ['limits.memory', 'x%', 'strconv.ParseInt: parsing "x": invalid syntax'],
