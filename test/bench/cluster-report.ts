@@ -1,30 +1,20 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { cpus, loadavg } from 'node:os';
-import { dirname, join } from 'node:path';
-import { ROOT } from '../harness/root.js';
-import { writeResult } from './results.js';
+import { conditions, writeResult } from './results.js';
 import type { Listing } from './cluster-load.js';
 import type { ManyResult } from './cluster-many.js';
 import { type Measured, median, quantile } from './store-measure.js';
-
-/** What was measured last of each line: what is measured again replaces only its own. */
-const KEPT = join(ROOT, '.build/bench-cluster.json');
 
 interface Line {
   readonly table: string;
   readonly what: string;
   readonly who: string;
   readonly text: string;
-  /** Of the machine, and when. */
-  readonly load: number;
-  readonly date: string;
 }
 
 const TABLES = ['Forming', 'Writing profiles', 'Listing instances', 'Failover', 'Offline', 'At rest', 'Many members'];
 
-/** Gathers figures, says them as they come, and makes a page of them: what was measured, of ours and of the stock one side by side. */
+/** Prints figures as they come, and writes ours beside those of stock as a section of docs/performance.md. */
 export class ClusterReport {
-  private readonly lines: Line[] = existsSync(KEPT) ? (JSON.parse(readFileSync(KEPT, 'utf8')) as Line[]) : [];
+  private readonly lines: Line[] = [];
 
   formed(who: string, formMs: number, joinMs: readonly number[]): void {
     this.add('Forming', 'three daemons from nothing to three voters', who, ms(formMs));
@@ -64,7 +54,7 @@ export class ClusterReport {
 
   /** @param percent Of a core, for each member */
   atRest(who: string, percent: readonly number[]): void {
-    this.add('At rest', 'processor of each of three members', who, `${percent.map((one) => one.toFixed(1)).join(', ')} % of a core`);
+    this.add('At rest', 'CPU of each of three members', who, `${percent.map((one) => one.toFixed(1)).join(', ')} % of a core`);
   }
 
   many(result: ManyResult): void {
@@ -75,7 +65,7 @@ export class ClusterReport {
     add('an event reaches every member', `p50 ${ms(median(result.eventMs))}, p95 ${ms(quantile(result.eventMs, 0.95))}`);
     add('resident at rest, per member', `${median(result.residentMiB).toFixed()} MiB (max ${Math.max(...result.residentMiB).toFixed()})`);
     add(
-      'processor at rest, per member',
+      'CPU at rest, per member',
       `${(median(result.cores) * 100).toFixed(1)} % of a core (max ${(Math.max(...result.cores) * 100).toFixed(1)} %)`,
     );
   }
@@ -85,37 +75,30 @@ export class ClusterReport {
   }
 
   finish(isWritten: boolean): void {
-    mkdirSync(dirname(KEPT), { recursive: true });
-    writeFileSync(KEPT, JSON.stringify(this.lines, undefined, 1));
     const page = this.page();
     if (isWritten) writeResult('cluster', page);
     else console.log(page);
   }
 
   private add(table: string, what: string, who: string, text: string): void {
-    const same = this.lines.findIndex((line) => line.table === table && line.what === what && line.who === who);
-    const line = { table, what, who, text, load: loadavg()[0] ?? 0, date: new Date().toISOString().slice(0, 10) };
-    if (same >= 0) this.lines[same] = line;
-    else this.lines.push(line);
-    console.log(`${table}: ${what}: ${who}: ${text} (load ${line.load.toFixed(1)})`);
+    this.lines.push({ table, what, who, text });
+    console.log(`${table}: ${what}: ${who}: ${text}`);
   }
 
   private page(): string {
     const parts = [
       '## Clusters',
       '',
-      'Written by `npm run bench:cluster`. Every member is a daemon of its own in a network namespace of its own, on one machine with ' +
-        `${cpus().length} cores; ours on the fake instance driver. "Load" is that of the machine in the minute before.`,
+      'Written by `npm run bench:cluster`. Every member is a daemon in its own network namespace, all on one server; ours uses the fake ' +
+        `instance driver. ${conditions()}`,
     ];
     for (const table of TABLES) {
       const own = this.lines.filter((line) => line.table === table);
       if (own.length === 0) continue;
-      parts.push('', `### ${table}`, '', '| | Ours | Stock 6.0.4 | Load | Measured |', '|---|---|---|---|---|');
+      parts.push('', `### ${table}`, '', '| | Ours | Stock 6.0.4 |', '|---|---|---|');
       for (const what of new Set(own.map((line) => line.what))) {
         const [ours, stock] = ['ours', 'stock'].map((who) => own.find((line) => line.what === what && line.who === who));
-        const both = [ours, stock].filter((line) => line !== undefined);
-        const loads = [...new Set(both.map(({ load }) => load.toFixed(1)))].join(' / ');
-        parts.push(`| ${what} | ${ours?.text ?? ''} | ${stock?.text ?? ''} | ${loads} | ${both[0]?.date ?? ''} |`);
+        parts.push(`| ${what} | ${ours?.text ?? ''} | ${stock?.text ?? ''} |`);
       }
     }
     return `${parts.join('\n')}\n`;

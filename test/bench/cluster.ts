@@ -63,7 +63,7 @@ if (sections.includes('many'))
   await onCluster('ours', { members: Number(flags.members), spares: 0 }, async (group) => {
     report.many(await manyMembers(group, Number(flags.instances)));
   });
-report.finish(!flags['no-write']);
+report.finish(!flags['no-write'] && SECTIONS.every((section) => sections.includes(section)));
 
 /** The stock one where it is there. */
 function flavours(): { readonly name: string; readonly program: DaemonGroupOptions['program'] | undefined }[] {

@@ -1,10 +1,9 @@
 /** Virtual machines, each figure beside what it would be without the daemon. `--only start,launch` runs some sections and writes nothing. */
-import { cpus, loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { atOnce } from '@incus/base/at-once.js';
 import { pausesOfOurs, pausesOfQemu } from './machine-pauses.js';
 import { MachineBench, timed } from './machine-starts.js';
-import { writeResult } from './results.js';
+import { conditions, writeResult } from './results.js';
 import { Side } from './storage-side.js';
 
 const LISTED = 1000;
@@ -12,7 +11,6 @@ const BOOTED = 8;
 
 const { values } = parseArgs({ options: { only: { type: 'string' }, 'no-write': { type: 'boolean' } } });
 const isWanted = (section: string): boolean => values.only?.split(',').includes(section) ?? true;
-const load = loadavg()[0] ?? 0;
 const rows: string[] = [];
 
 type Columns = readonly [readonly number[], readonly number[]];
@@ -66,7 +64,7 @@ try {
   if (isWanted('exec')) compare('exec of `true`', columns(await bench.commands(15)), 'the agent alone', '≤ 50 ms more');
   if (isWanted('memory'))
     note(
-      `memory of the daemon for each of ${BOOTED} more machines`,
+      `memory of the daemon for each of ${BOOTED} more VMs`,
       `${((await bench.memoryPerMachine(BOOTED)) / 1e6).toFixed(1)} MB`,
       '',
       '',
@@ -75,14 +73,14 @@ try {
 } finally {
   await bench.dispose();
 }
-if (isWanted('list')) compare(`list of ${LISTED} running machines with their state, fake driver`, await lists(), 'containers', 'the same');
+if (isWanted('list')) compare(`list of ${LISTED} running VMs with their state, fake driver`, await lists(), 'containers', 'the same');
 if (isWanted('pause'))
   compare('live migration: the guest is paused', [await pausesOfOurs(), await pausesOfQemu()], 'bare QEMU', '≤ 300 ms');
 
-const text = `## Virtual machines
+const text = `## VMs
 
 Written by \`npm run bench:machines\`: a small guest with 512 MiB in a \`dir\` pool. Medians, with the range in brackets.
-Software emulation, ${cpus().length} cores with a load of ${load.toFixed(1)} at the start, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.
+Software emulation, ${conditions()}
 
 | What | Ours | Compared with | Ratio | Target |
 |---|---|---|---|---|

@@ -1,20 +1,17 @@
 /**
- * Changes of an OVN network with a thousand interfaces: what the driver needs for each, in a real northbound database, until it has
+ * Changes of an OVN network with a thousand NICs: what the driver needs for each, in a real northbound database, until it has
  * the change; and what a client waits for, beside the stock daemon. Needs root and Debian's packages of OVN. Writes its section of
  * docs/performance.md. `--ports N`: another size.
  */
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
-import { cpus, loadavg } from 'node:os';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { NetworkSpec, NicReservation } from '@incus/drivers/network/driver.js';
 import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { stockDaemon } from '../fixtures/daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
-import { ROOT } from '../harness/root.js';
 import { timesOf } from './ovn-daemons.js';
 import { median } from './store-measure.js';
+import { conditions, writeResult } from './results.js';
 
 const ROUNDS = 15;
 
@@ -75,10 +72,10 @@ const driver = new OvnDriver({
 try {
   const nics = Array.from({ length: PORTS }, (_, index) => nic(index));
   const rows = [
-    [`create a network with ${PORTS} interfaces`, await timed(() => driver.converge(network(80), nics)), ''],
-    ['add one more interface', await times((round) => driver.reserve(network(80), nic(PORTS + round))), '≤ 20 ms'],
-    ['remove an interface', await times((round) => driver.release(network(80), nic(PORTS + round))), ''],
-    ['change an access list that all use', await times((round) => driver.applyAcls(network(81 + round))), '≤ 300 ms'],
+    [`create a network with ${PORTS} NICs`, await timed(() => driver.converge(network(80), nics)), ''],
+    ['add one more NIC', await times((round) => driver.reserve(network(80), nic(PORTS + round))), '≤ 20 ms'],
+    ['remove a NIC', await times((round) => driver.release(network(80), nic(PORTS + round))), ''],
+    ['change an ACL that all use', await times((round) => driver.applyAcls(network(81 + round))), '≤ 300 ms'],
     ['compare the network with the database', await times(() => driver.applyRules(network(80 + ROUNDS), nics)), ''],
   ] as const;
   const version = execFileSync('ovn-nbctl', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';
@@ -99,12 +96,12 @@ try {
   const clients = [
     '| What a client waits for | This daemon | Incus 6.0 |',
     '|---|---|---|',
-    `| one more interface, for a running container | ${shown(ours.interface)} | ${shown(theirs?.interface)} |`,
-    `| a change of an access list that all use | ${shown(ours.accessList)} | ${shown(theirs?.accessList)} |`,
+    `| one more NIC, for a running container | ${shown(ours.interface)} | ${shown(theirs?.interface)} |`,
+    `| a change of an ACL that all use | ${shown(ours.accessList)} | ${shown(theirs?.accessList)} |`,
   ].join('\n');
-  const text = `## OVN networks\n\nEach change is one transaction in the northbound database (${version}), timed until the database has it. Medians of ${ROUNDS}; ${cpus().length} cores with a load of ${(loadavg()[0] ?? 0).toFixed(0)}.\n\n${table}\n\nBoth daemons in the same run, on networks with ${PORTS} interfaces:\n\n${clients}\n`;
+  const text = `## OVN networks\n\nWritten by \`npm run bench:ovn\`. Each change is one transaction in the northbound database (${version}), timed until the database has it. Medians of ${ROUNDS}. ${conditions()}\n\n${table}\n\nBoth daemons in the same run, on networks with ${PORTS} NICs:\n\n${clients}\n`;
   console.log(text);
-  if (!flags['no-write']) writeFileSync(join(ROOT, 'test/bench/results/ovn.md'), text);
+  if (!flags['no-write']) writeResult('ovn', text);
 } finally {
   driver.close();
   await stack.stop();

@@ -1,10 +1,17 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
+import { cpus, loadavg } from 'node:os';
 import { join } from 'node:path';
 import { ROOT } from '../harness/root.js';
 
-/** Puts the last result of a benchmark in the place of the one before, and into docs/performance.md. */
-export function writeResult(name: 'storage' | 'store' | 'cluster' | 'machines' | 'access' | 'lists', text: string): void {
+const LOAD = loadavg()[0] ?? 0;
+
+/** For the text of a result. The load is that of the minute before the benchmark started. */
+export const conditions = (): string =>
+  `${cpus().length} cores with a load of ${LOAD.toFixed(1)} at the start, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.`;
+
+/** Replaces a benchmark's section of docs/performance.md. Only whole runs do that, so that no section mixes two runs. */
+export function writeResult(name: 'storage' | 'store' | 'cluster' | 'machines' | 'access' | 'lists' | 'ovn', text: string): void {
   writeFileSync(join(ROOT, `test/bench/results/${name}.md`), `${text.trim()}\n`);
   const { status } = spawnSync(process.execPath, [join(ROOT, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
   if (status !== 0) throw new Error('Failed to write docs/performance.md. Run "npm run gen"');

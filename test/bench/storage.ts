@@ -55,7 +55,7 @@ try {
   for (const side of sides) await side.dispose().catch((error: unknown) => console.error(`clean-up of ${side.flavour}: ${String(error)}`));
   rmSync(work, { recursive: true, force: true });
 }
-report.finish(!flags['no-write']);
+report.finish(!flags['no-write'] && SECTIONS.every((section) => wanted.includes(section)));
 
 async function measure(): Promise<void> {
   for (const flavour of ['ours', 'stock'] as const) sides.push(await Side.start(flavour));
@@ -105,7 +105,7 @@ async function instancesOn(driver: 'dir' | 'btrfs', fingerprint: string): Promis
   });
   for (const side of sides) await create(side, 'base', source);
   const launched = await compare(
-    `${driver}: launch`,
+    `${driver}: launch${driver === 'dir' ? ', with a spare copy of the image ready' : ''}`,
     async (side) => {
       await create(side, 'new', source);
       await side.operation('PUT', '/1.0/instances/new/state', { action: 'start', timeout: -1 });

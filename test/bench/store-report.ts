@@ -1,16 +1,9 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { cpus, loadavg } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { DriveResult } from '../harness/protocol.js';
-import { writeResult } from './results.js';
+import { conditions, writeResult } from './results.js';
 import type { Failover } from './store-failover.js';
 import { type Measured, quantile } from './store-measure.js';
 import type { Recovery, SnapshotBeside } from './store-recovery.js';
 
-const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** What was measured last of each section: one that is measured again replaces only its own. */
-const KEPT = join(ROOT, '.build/bench-store.json');
 const MIB = 1024 * 1024;
 
 interface Pair {
@@ -21,18 +14,16 @@ interface Pair {
 interface Section {
   readonly rows: string[];
   readonly facts: string[];
-  /** Of the machine when it began. */
-  readonly load: number;
 }
 
 /** Gathers figures, says them as they come, and makes a section of the documentation of them. */
 export class StoreReport {
   private readonly sections = new Map<string, Section>();
-  private current: Section = { rows: [], facts: [], load: 0 };
+  private current: Section = { rows: [], facts: [] };
 
   /** What follows belongs to it. */
   begin(section: string): void {
-    this.current = { rows: [], facts: [], load: loadavg()[0] ?? 0 };
+    this.current = { rows: [], facts: [] };
     this.sections.set(section, this.current);
   }
 
@@ -64,7 +55,8 @@ export class StoreReport {
       times.map((time) => time.electedMs),
       0.5,
     );
-    this.fact(
+    // Printed only: the manual has the failover of whole daemons.
+    console.log(
       `Failover after ${how === 'kill' ? 'kill -9' : 'SIGSTOP'} of the leader, until a client of another member has its next ` +
         `acknowledgement: median ${ms(median)} of ${times.length} (${ms(Math.min(...acknowledged))} to ${ms(Math.max(...acknowledged))}); ` +
         `another leader was known after ${ms(elected)} (median). Target: 1.5 s.`,
@@ -82,17 +74,14 @@ export class StoreReport {
   snapshot(one: SnapshotBeside): void {
     this.fact(
       `Snapshots of a database of ${one.megabytes} MB and more while it is written to: ${one.taken} taken by the leader, the last of ` +
-        `${(one.lastBytes / MIB).toFixed(0)} MiB in ${one.lastSeconds.toFixed(1)} s; elections meanwhile: ${one.termsAfter - one.termsBefore}. ` +
+        `${(one.lastBytes / MIB).toFixed(0)} MiB in ${one.lastSeconds.toFixed(1)} s; elections during that time: ${one.termsAfter - one.termsBefore}. ` +
         `A client beside it: p50 ${ms(one.p50)}, p99 ${ms(one.p99)} in its worst two seconds.`,
     );
   }
 
   /** @param order Of the sections in the documentation. */
   write(order: readonly string[]): void {
-    const kept = existsSync(KEPT) ? (JSON.parse(readFileSync(KEPT, 'utf8')) as Record<string, Section>) : {};
-    for (const [name, section] of this.sections) kept[name] = section;
-    writeFileSync(KEPT, JSON.stringify(kept));
-    writeResult('store', textOf(order.flatMap((name) => kept[name] ?? [])));
+    writeResult('store', textOf(order.flatMap((name) => this.sections.get(name) ?? [])));
   }
 
   private row(name: string, clients: number, { perSecond, p50, p99, cpu }: Measured, remark: string): void {
@@ -110,18 +99,13 @@ export class StoreReport {
   }
 }
 
-/** Load of a machine whose last work is a moment ago. */
-const IDLE = 2;
-
 function textOf(sections: readonly Section[]): string {
-  const loads = sections.map((section) => section.load);
   return `## The replicated store
 
-Written by \`npm run bench:store\`: three processes on one machine, their logs and databases on its disk, mutual TLS between
-them. ${cpus().length} cores${Math.min(...loads) < IDLE ? ' with nothing else to do' : `, with a load of ${Math.min(...loads).toFixed(1)} and more when the sections began`}. Node ${process.version},
-${new Date().toISOString().slice(0, 10)}. "Cores" is what all servers of the group used together.
+Written by \`npm run bench:store\`: three processes on one server, with their logs and databases on its disk and mutual TLS
+between them. ${conditions()} "Cores" is what all servers of the group used together.
 
-| What | Clients | Committed/s | p50 | p99 | Cores | Processor per change | |
+| What | Clients | Committed/s | p50 | p99 | Cores | CPU per change | |
 |---|---|---|---|---|---|---|---|
 ${sections.flatMap((section) => section.rows).join('\n')}
 

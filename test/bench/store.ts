@@ -28,7 +28,7 @@ const { values: flags } = parseArgs({
     'no-write': { type: 'boolean', default: false },
   },
 });
-const sections = new Set(flags.only?.split(',') ?? SECTIONS);
+const sections = new Set(flags.only?.split(',') ?? SECTIONS.filter((section) => section !== 'failover'));
 for (const section of sections) if (!SECTIONS.includes(section)) throw new Error(`no section ${section}; there are ${SECTIONS.join(', ')}`);
 const seconds = Number(flags.seconds);
 const report = new StoreReport();
@@ -44,7 +44,7 @@ try {
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
-if (!flags['no-write']) report.write(['bare', ...SECTIONS]);
+if (!flags['no-write'] && flags.only === undefined) report.write(['bare', ...SECTIONS]);
 
 async function measure(section: string): Promise<void> {
   if (section === 'one') await groupOfOne();
