@@ -33,11 +33,12 @@ const orders = {
   'libs/cluster/src': 'ports raft runtime memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents sftp ovsdb network image storage instance',
+  'libs/drivers/src/image': 'archive disks template packing foreign backup',
   'libs/drivers/src/instance': 'spec capabilities lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',
   'libs/drivers/src/network': 'links addresses config firewall bridge parent ovn fake',
-  'libs/drivers/src/storage': 'transport dir btrfs zfs lvm fake',
+  'libs/drivers/src/storage': 'transport contract config programs layout trees block tree-driver dir btrfs zfs lvm fake',
   'libs/scheduler/src': 'starlark',
 };
 /** @param {[directory: string, order: string]} entry */

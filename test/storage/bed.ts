@@ -3,15 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, open, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { BtrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
-import { DirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
-import type { ImageFiles, PoolSpec, SnapshotRef, StorageDriver, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { ZfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
-import { LvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
-import type { TransferableVolumes } from '@incus/drivers/storage/transport/volume-transfer.js';
-
-export type TestedDriver = StorageDriver & TransferableVolumes & { settled(pool: PoolSpec): Promise<void> };
+import { dirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
+import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { btrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
+import { lvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
+import { zfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
 
 /** A kind of pool that passes the suite: a driver, and how its pools are made. */
 export interface Kind {
@@ -47,20 +47,21 @@ export interface Place {
   readonly image: ImageFiles;
 }
 
-const PROBED = { btrfs: BtrfsDriver, lvm: LvmDriver, zfs: ZfsDriver };
+/** These create a driver for a version that is already known. */
+const FOR_VERSION: Readonly<Record<string, typeof btrfsDriver>> = { btrfs: btrfsDriver, lvm: lvmDriver, zfs: zfsDriver };
 /** Asked for once: each program takes its time in an emulated machine. */
 const versions = new Map<string, string>();
 
 /** @throws where this machine lacks the tools */
-export async function makeDriver(name: string, sidecar: string): Promise<TestedDriver> {
+export async function makeDriver(name: string, sidecar: string): Promise<TreeDriver> {
   const onProblem = (what: string, error: unknown): void => console.error(what, error);
-  const options = { copier: [sidecar, 'copy'] as const, sidecar, onProblem };
   const clock = { nowMs: () => Date.now(), sleep: (ms: number) => delay(ms) };
-  if (name === 'dir') return new DirDriver({ ...options, clock, spares: { countMax: 0, quietMs: 0 } });
-  const kind = PROBED[name as keyof typeof PROBED];
+  const options = { clock, copier: [sidecar, 'copy'] as const, sidecar, onProblem };
+  if (name === 'dir') return dirDriver({ ...options, spares: { countMax: 0, quietMs: 0 } });
   const known = versions.get(name);
-  const driver = known === undefined ? await kind.probe(options) : new kind(known, options);
-  if (driver === undefined) throw new Error(`this machine lacks what the driver ${name} needs`);
+  const driver =
+    (known === undefined ? undefined : FOR_VERSION[name]?.(known, options)) ?? (await STORAGE_DRIVERS.get(name)?.load(options));
+  if (!(driver instanceof TreeDriver)) throw new Error(`this host lacks what the driver ${name} needs`);
   versions.set(name, driver.version);
   return driver;
 }
@@ -70,7 +71,7 @@ export class Bed {
   private constructor(
     readonly kind: Kind,
     readonly place: Place,
-    public driver: TestedDriver,
+    public driver: TreeDriver,
     public pool: PoolSpec,
     /** Stands for the database: volumes by their names on disk. */
     private readonly rows: Map<string, VolumeSpec>,
@@ -84,27 +85,27 @@ export class Bed {
     const rows = new Map<string, VolumeSpec>();
     const storedVolume = ({ diskName }: VolumeRef): VolumeSpec | undefined => rows.get(diskName);
     const asked = { name, driver: kind.driver, config: { ...kind.config, ...config }, path, storedVolume };
-    driver.validatePool(asked.config);
-    const filled = { ...asked, config: { ...asked.config, ...driver.fillPool(asked) } };
-    return new Bed(kind, place, driver, { ...filled, config: await driver.createPool(filled) }, rows);
+    driver.pools.validate(asked.config);
+    const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
+    return new Bed(kind, place, driver, { ...filled, config: await driver.pools.create(filled) }, rows);
   }
 
   /** Removes all volumes. */
   async empty(): Promise<void> {
-    for (const volume of await this.driver.listVolumes(this.pool)) await this.removeVolume(volume);
+    for (const volume of await this.driver.volumes.list(this.pool)) await this.removeVolume(volume);
   }
 
   /** Removes the pool with everything in it. */
   async remove(): Promise<void> {
     await this.empty();
-    await this.driver.deletePool(this.pool);
+    await this.driver.pools.delete(this.pool);
     await this.driver.stop();
   }
 
   async removeVolume(volume: VolumeRef): Promise<void> {
-    for (const snapshot of await this.driver.listSnapshots(this.pool, volume))
-      await this.driver.deleteSnapshot(this.pool, { ...volume, snapshot });
-    await this.driver.deleteVolume(this.pool, volume);
+    for (const snapshot of await this.driver.snapshots.list(this.pool, volume))
+      await this.driver.snapshots.delete(this.pool, { ...volume, snapshot });
+    await this.driver.volumes.delete(this.pool, volume);
     this.rows.delete(volume.diskName);
   }
 
@@ -112,49 +113,49 @@ export class Bed {
   async restart({ reboot, isKilled = false }: { readonly reboot: boolean; readonly isKilled?: boolean }): Promise<void> {
     if (!isKilled) await this.driver.stop();
     this.driver = await makeDriver(this.kind.driver, this.place.sidecar);
-    if (reboot) await this.driver.unmountPool(this.pool);
-    await this.driver.mountPool(this.pool);
+    if (reboot) await this.driver.pools.unmount(this.pool);
+    await this.driver.pools.mount(this.pool);
   }
 
   /** A container of the image, or anything else without content. */
   async make(volume: VolumeSpec): Promise<void> {
     if (volume.type === 'container') await this.launch(volume.diskName, volume.config);
-    else await this.driver.createVolume(this.pool, volume, never);
+    else await this.driver.volumes.create(this.pool, volume, never);
   }
 
   async launch(diskName: string, config: Readonly<Record<string, string>> = {}): Promise<VolumeSpec> {
     const volume: VolumeSpec = { type: 'container', diskName, config };
-    await this.driver.createVolumeFromImage(this.pool, volume, this.place.image, ignore, never);
+    await this.driver.images.createVolume(this.pool, volume, this.place.image, ignore, never);
     this.rows.set(diskName, volume);
     return volume;
   }
 
   async custom(diskName: string, config: Readonly<Record<string, string>> = {}): Promise<VolumeSpec> {
     const volume: VolumeSpec = { type: 'custom', diskName, config };
-    await this.driver.createVolume(this.pool, volume, never);
+    await this.driver.volumes.create(this.pool, volume, never);
     this.rows.set(diskName, volume);
     return volume;
   }
 
   snapshot(volume: VolumeRef, snapshot: string): Promise<void> {
-    return this.driver.createSnapshot(this.pool, refOf(volume, snapshot), never);
+    return this.driver.snapshots.create(this.pool, refOf(volume, snapshot), never);
   }
 
   async restore(volume: VolumeRef, snapshot: string): Promise<void> {
-    await this.driver.restoreSnapshot(this.pool, refOf(volume, snapshot), never);
-    await this.driver.finishRestore(this.pool, volume);
+    await this.driver.snapshots.restore(this.pool, refOf(volume, snapshot), never);
+    await this.driver.volumes.finishRestore(this.pool, volume);
   }
 
   async set(volume: VolumeSpec, keys: VolumeSpec['config']): Promise<void> {
     const { config } = this.rows.get(volume.diskName) ?? volume;
     const changed = { ...volume, config: { ...config, ...keys } };
-    await this.driver.updateVolume?.(this.pool, changed, config);
+    await this.driver.volumes.update(this.pool, changed, config);
     this.rows.set(volume.diskName, changed);
   }
 
   async setPool(keys: PoolSpec['config']): Promise<void> {
     const changed = { ...this.pool, config: { ...this.pool.config, ...keys } };
-    await this.driver.updatePool(changed, this.pool.config);
+    await this.driver.pools.update(changed, this.pool.config);
     this.pool = changed;
   }
 
@@ -176,7 +177,7 @@ export class Bed {
   }
 
   pathOf(volume: VolumeRef, file = ''): string {
-    return join(this.driver.volumePath(this.pool, volume), file);
+    return join(this.driver.volumes.path(this.pool, volume), file);
   }
 
   async write(volume: VolumeRef, text: string): Promise<void> {
@@ -189,7 +190,7 @@ export class Bed {
   }
 
   async readSnapshot(volume: VolumeRef, snapshot: string): Promise<string> {
-    return readNote(await this.driver.reachSnapshot(this.pool, refOf(volume, snapshot)), volume);
+    return readNote(await this.driver.snapshots.activate(this.pool, refOf(volume, snapshot)), volume);
   }
 
   async fill(volume: VolumeRef, mib: number, file: string): Promise<void> {

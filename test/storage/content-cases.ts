@@ -3,11 +3,10 @@ import { createHash } from 'node:crypto';
 import { lstatSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unpackBackupTree } from '@incus/drivers/image/backup-unpack.js';
+import { unpackBackupTree } from '@incus/drivers/image/backup/backup-unpack.js';
 import { nestedSubvolumes, rootId } from '@incus/drivers/storage/btrfs/subvolumes.js';
-import type { Fill, PoolSpec, StorageDriver, VolumeSpec } from '@incus/drivers/storage/driver.js';
-import type { TransferableVolumes } from '@incus/drivers/storage/transport/volume-transfer.js';
-import { isStreaming, type StreamingVolumes } from '@incus/drivers/storage/volume-streams.js';
+import type { Fill, PoolSpec, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, KINDS, never, refOf } from './bed.js';
 import { streamWritingToDevice } from './btrfs-stream.js';
@@ -16,13 +15,16 @@ import { ask } from './key-cases.js';
 
 /** Every method of a driver that brings files into a pool, against everything that must not arrive. */
 
+type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop'>;
+type Method = { [C in Contract]: `${C}.${keyof NonNullable<StorageDriver[C]> & string}` }[Contract];
+
 type BringsNoFiles =
-  | `${string}Pool`
-  | `${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
-  | `${string}Path`
-  | ('name' | 'version' | 'remote' | 'showsImages' | 'cachesImages' | 'boundSnapshots' | 'resources' | 'setSize' | 'delegateVolume')
-  | ('canStreamSnapshots' | 'reachSnapshot' | 'snapshotsAtomically' | 'rewriteSnapshot' | 'openFiles' | 'stop' | 'usageBytes')
-  | ('transferTypes' | 'prepareVolume' | 'reachVolume' | 'checkForeignObjects');
+  | `pools.${string}`
+  | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
+  | `${Contract}.${'path' | 'activate' | 'deactivate'}`
+  | `volumes.${'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite'}`
+  | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 interface Trip {
   readonly bed: Bed;
@@ -37,72 +39,72 @@ interface Trip {
 type Way = (trip: Trip) => Promise<readonly string[]>;
 
 /** A new method of drivers does not compile until it is here, or in {@link BringsNoFiles}. */
-const WAYS: Record<Exclude<keyof (StorageDriver & TransferableVolumes & StreamingVolumes), BringsNoFiles>, Way> = {
-  createVolume: async ({ bed, pool, source, target }) => {
-    await bed.driver.createVolume(pool, target, never, copyOf(bed, source));
+const WAYS: Record<Exclude<Method, BringsNoFiles>, Way> = {
+  'volumes.create': async ({ bed, pool, source, target }) => {
+    await bed.driver.volumes.create(pool, target, never, copyOf(bed, source));
     return [bed.pathOf(target)];
   },
-  createSnapshot: async ({ bed, pool, source }) => {
-    await bed.driver.createSnapshot(pool, refOf(source, 'filled'), never, copyOf(bed, source));
-    return [await bed.driver.reachSnapshot(pool, refOf(source, 'filled'))];
+  'snapshots.create': async ({ bed, pool, source }) => {
+    await bed.driver.snapshots.create(pool, refOf(source, 'filled'), never, copyOf(bed, source));
+    return [await bed.driver.snapshots.activate(pool, refOf(source, 'filled'))];
   },
-  createVolumeFromImage: async ({ bed, pool, source, target }) => {
+  'images.createVolume': async ({ bed, pool, source, target }) => {
     if (source.type === 'custom') return [];
     const metadataPath = packed(bed, source);
     const fingerprint = createHash('sha256').update(readFileSync(metadataPath)).digest('hex');
     try {
-      await bed.driver.createVolumeFromImage(pool, target, { fingerprint, metadataPath, rootfsPath: undefined }, ignore, never);
+      await bed.driver.images.createVolume(pool, target, { fingerprint, metadataPath, rootfsPath: undefined }, ignore, never);
     } finally {
       await bed.driver.settled(pool);
-      await bed.driver.deleteImage(pool, fingerprint);
+      await bed.driver.images.delete(pool, fingerprint);
     }
     return [bed.pathOf(target)];
   },
-  createVolumeFromCopy: async ({ bed, pool, source, target }) => {
-    await bed.driver.createVolumeFromCopy(pool, target, { pool, from: refOf(source, 's') }, never);
+  'volumes.copy': async ({ bed, pool, source, target }) => {
+    await bed.driver.volumes.copy(pool, target, { pool, from: refOf(source, 's') }, never);
     return [bed.pathOf(target)];
   },
-  replaceVolume: async ({ bed, pool, source, target }) => {
-    await bed.driver.createVolume(pool, target, never);
-    await bed.driver.replaceVolume(pool, target, { pool, from: source }, never);
-    await bed.driver.finishRestore(pool, target);
+  'volumes.replace': async ({ bed, pool, source, target }) => {
+    await bed.driver.volumes.create(pool, target, never);
+    await bed.driver.volumes.replace(pool, target, { pool, from: source }, never);
+    await bed.driver.volumes.finishRestore(pool, target);
     return [bed.pathOf(target)];
   },
-  restoreSnapshot: async ({ bed, pool, source }) => {
-    await bed.driver.restoreSnapshot(pool, refOf(source, 's'), never);
-    await bed.driver.finishRestore(pool, source);
+  'snapshots.restore': async ({ bed, pool, source }) => {
+    await bed.driver.snapshots.restore(pool, refOf(source, 's'), never);
+    await bed.driver.volumes.finishRestore(pool, source);
     return [bed.pathOf(source)];
   },
-  admitVolume: async ({ bed, pool, source }) => {
-    await bed.driver.admitVolume?.(pool, source);
+  'volumes.admit': async ({ bed, pool, source }) => {
+    await bed.driver.volumes.admit(pool, source);
     return [bed.pathOf(source)];
   },
-  replicateVolume: async ({ bed, pool, source, target }) => {
-    if (bed.driver.replicateVolume === undefined) return [];
+  'transfers.replicate': async ({ bed, pool, source, target }) => {
+    if (bed.driver.transfers.replicate === undefined) return [];
     const other = await Bed.make(bed.kind, bed.place, 'origin');
     try {
-      await other.driver.createVolume(other.pool, source, never);
+      await other.driver.volumes.create(other.pool, source, never);
       ask('cp', '-aT', bed.pathOf(source), other.pathOf(source));
       const order = { snapshots: [], refresh: false, signal: never };
-      assert.ok(await bed.driver.replicateVolume(pool, target, { pool: other.pool, from: source }, order));
+      assert.ok(await bed.driver.transfers.replicate(pool, target, { pool: other.pool, from: source }, order));
     } finally {
       await other.remove();
     }
     return [bed.pathOf(target)];
   },
-  receiveOver: async (trip) => {
-    const outcomes = await Promise.allSettled(trip.bed.driver.transferTypes(trip.pool).map((_type, index) => migrate(trip, index)));
+  'transfers.receive': async (trip) => {
+    const outcomes = await Promise.allSettled(trip.bed.driver.transfers.types(trip.pool).map((_type, index) => migrate(trip, index)));
     assert.equal(new Set(outcomes.map(({ status }) => status)).size, 1, 'every transfer method accepts it, or none');
     return outcomes.flatMap((outcome) => {
       if (outcome.status === 'rejected') throw outcome.reason;
       return outcome.value;
     });
   },
-  receiveVolume: async ({ bed, pool, source, target }) => {
-    if (!isStreaming(bed.driver)) return [];
+  'backups.receive': async ({ bed, pool, source, target }) => {
+    if (bed.driver.backups === undefined) return [];
     const request = { snapshots: ['s'], folder: await mkdtemp(join(bed.place.folder, 'streams-')), signal: never };
-    await bed.driver.sendVolume(pool, source, { ...request, extraFiles: {} });
-    await bed.driver.receiveVolume(pool, target, request);
+    await bed.driver.backups.send(pool, source, { ...request, extraFiles: {} });
+    await bed.driver.backups.receive(pool, target, request);
     return withSnapshot(bed, target);
   },
 };
@@ -119,14 +121,14 @@ function packed(bed: Bed, source: VolumeSpec, prefix = '.'): string {
 }
 
 async function migrate({ bed, pool, source, target }: Trip, typeIndex: number): Promise<string[]> {
-  const type = bed.driver.transferTypes(pool)[typeIndex] ?? assert.fail();
+  const type = bed.driver.transfers.types(pool)[typeIndex] ?? assert.fail();
   const volume = { ...target, diskName: `${target.diskName}-${type.method}` };
   const [here, there] = channelPair();
   const stop = new AbortController();
   const order = { type, snapshots: ['s'], refresh: false, signal: stop.signal, onProgress: ignore };
-  const sent = Promise.allSettled([bed.driver.sendOver(pool, source, { ...order, channel: here, allowInconsistent: false })]);
+  const sent = Promise.allSettled([bed.driver.transfers.send(pool, source, { ...order, channel: here, allowInconsistent: false })]);
   try {
-    await bed.driver.receiveOver(pool, volume, { ...order, channel: there, twice: false });
+    await bed.driver.transfers.receive(pool, volume, { ...order, channel: there, twice: false });
   } finally {
     stop.abort();
     // A sender that is refused may be waiting for its next stream to be read.
@@ -139,7 +141,7 @@ async function migrate({ bed, pool, source, target }: Trip, typeIndex: number): 
 /** ZFS snapshots keep what they were sent with. */
 const withSnapshot = async (bed: Bed, volume: VolumeSpec): Promise<string[]> => [
   bed.pathOf(volume),
-  ...(bed.kind.driver === 'zfs' ? [] : [await bed.driver.reachSnapshot(bed.pool, refOf(volume, 's'))]),
+  ...(bed.kind.driver === 'zfs' ? [] : [await bed.driver.snapshots.activate(bed.pool, refOf(volume, 's'))]),
 ];
 
 const CONTAINER: VolumeSpec = { type: 'container', diskName: 'c', config: {} };
@@ -167,7 +169,7 @@ async function prepare(
   areAllowed = false,
 ): Promise<Trip & { readonly reported: Set<string> }> {
   await bed.empty();
-  await bed.driver.createVolume(bed.pool, source, never);
+  await bed.driver.volumes.create(bed.pool, source, never);
   await plant(bed.pathOf(source));
   await bed.snapshot(source, 's');
   const reported = new Set<string>();
@@ -184,7 +186,7 @@ async function checksContent(bed: Bed, method: string, way: Way): Promise<void> 
     const directories = await way(trip);
     if (directories.length === 0 && volume === CONTAINER) return;
     for (const directory of directories) assert.deepEqual(nodesIn(directory), ['whiteout']);
-    if (directories.length > 0 && method !== 'createVolumeFromImage')
+    if (directories.length > 0 && method !== 'images.createVolume')
       assert.deepEqual([...trip.reported].sort(), ['rootfs/a/disk', 'rootfs/a/zero']);
   }
   const linked = await prepare(bed, CONTAINER, (directory) =>
@@ -197,13 +199,13 @@ async function keepsTrustedNodes(bed: Bed): Promise<void> {
   const fromBackup: Way = async ({ pool, source, target }) => {
     const file = packed(bed, source, 'backup/container');
     const fill: Fill = (directory, _disk, keepsNode) => unpackBackupTree(file, 'backup/container', directory, { keepsNode });
-    await bed.driver.createVolume(pool, target, never, fill);
+    await bed.driver.volumes.create(pool, target, never, fill);
     return [bed.pathOf(target)];
   };
   for (const [way, privileged, isKept] of [
-    [WAYS.createVolumeFromCopy, false, true],
-    [WAYS.receiveOver, true, true],
-    [WAYS.receiveOver, false, false],
+    [WAYS['volumes.copy'], false, true],
+    [WAYS['transfers.receive'], true, true],
+    [WAYS['transfers.receive'], false, false],
     [fromBackup, true, true],
     [fromBackup, false, false],
   ] as const) {
@@ -228,7 +230,7 @@ export const CONTENT_CASES: readonly Case[] = [
     kinds,
     run: async (bed) => {
       await prepare(bed, CONTAINER, (directory) => writeFile(join(directory, 'config'), ''));
-      await assert.rejects(bed.driver.prepareVolume(bed.pool, CONTAINER, 0), /"config" would be loaded by LXC/);
+      await assert.rejects(bed.driver.volumes.prepare(bed.pool, CONTAINER, 0), /"config" would be loaded by LXC/);
     },
   },
   {
@@ -236,10 +238,10 @@ export const CONTENT_CASES: readonly Case[] = [
     kinds: ['btrfs'],
     run: (bed) =>
       bed.withDisks(1, async ([device = '']) => {
-        assert.ok(isStreaming(bed.driver));
+        assert.ok(bed.driver.backups !== undefined);
         const folder = await mkdtemp(join(bed.place.folder, 'streams-'));
         await writeFile(join(folder, 'volume.bin'), streamWritingToDevice(lstatSync(device).rdev, 'written'));
-        await assert.rejects(bed.driver.receiveVolume(bed.pool, CUSTOM, { snapshots: [], folder, signal: never }), /Permission denied/);
+        await assert.rejects(bed.driver.backups.receive(bed.pool, CUSTOM, { snapshots: [], folder, signal: never }), /Permission denied/);
         assert.doesNotMatch(ask('head', '-c', '7', device), /written/);
         await rm(folder, { recursive: true });
       }),
@@ -255,7 +257,7 @@ export const CONTENT_CASES: readonly Case[] = [
       await symlink('..', bed.pathOf(own, 'link'));
       assert.ok(!(await nestedSubvolumes(bed.pathOf(own))).some(({ path }) => path.startsWith('link/')));
       await bed.removeVolume(own);
-      assert.ok(await bed.driver.hasVolume(bed.pool, other));
+      assert.ok(await bed.driver.volumes.exists(bed.pool, other));
     },
   },
 ];

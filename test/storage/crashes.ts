@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import type { SnapshotRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { SnapshotRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { type Bed, never, refOf } from './bed.js';
 import { killedAt } from './mortal-spawn.js';
 
@@ -21,7 +21,7 @@ const STEPS: Readonly<Record<string, Step>> = {
   make: {
     run: (bed, _volume, other) => bed.make(other),
     happened: async (bed, _volume, other) => {
-      const isDone = await bed.driver.hasVolume(bed.pool, other);
+      const isDone = await bed.driver.volumes.exists(bed.pool, other);
       if (isDone) await bed.write(other, 'mine');
       return isDone;
     },
@@ -29,38 +29,38 @@ const STEPS: Readonly<Record<string, Step>> = {
   snapshot: {
     run: (bed, volume) => bed.snapshot(volume, 't'),
     happened: async (bed, volume) => {
-      const isDone = (await bed.driver.listSnapshots(bed.pool, volume)).includes('t');
+      const isDone = (await bed.driver.snapshots.list(bed.pool, volume)).includes('t');
       if (isDone) assert.equal(await bed.readSnapshot(volume, 't'), 'new');
       return isDone;
     },
   },
   copy: {
-    run: (bed, volume, other) => bed.driver.createVolumeFromCopy(bed.pool, other, { pool: bed.pool, from: refOf(volume, 's') }, never),
+    run: (bed, volume, other) => bed.driver.volumes.copy(bed.pool, other, { pool: bed.pool, from: refOf(volume, 's') }, never),
     happened: async (bed, _volume, other) => {
-      const isDone = await bed.driver.hasVolume(bed.pool, other);
+      const isDone = await bed.driver.volumes.exists(bed.pool, other);
       if (isDone) assert.equal(await bed.read(other), 'old');
       return isDone;
     },
   },
   restore: {
     run: async (bed, volume) => {
-      await bed.driver.restoreSnapshot(bed.pool, refOf(volume, 's'), never);
-      await bed.driver.finishRestore(bed.pool, volume);
+      await bed.driver.snapshots.restore(bed.pool, refOf(volume, 's'), never);
+      await bed.driver.volumes.finishRestore(bed.pool, volume);
     },
-    recover: (bed, volume) => bed.driver.undoRestore(bed.pool, volume),
+    recover: (bed, volume) => bed.driver.volumes.undoRestore(bed.pool, volume),
     happened: async (bed, volume) => (await bed.read(volume)) === 'old',
   },
   rename: {
-    run: (bed, volume, other) => bed.driver.renameVolume(bed.pool, volume, other),
-    recover: (bed, volume, other) => bed.driver.finishRename(bed.pool, other, volume),
+    run: (bed, volume, other) => bed.driver.volumes.rename(bed.pool, volume, other),
+    recover: (bed, volume, other) => bed.driver.volumes.finishRename(bed.pool, other, volume),
     happened: () => Promise.resolve(false),
   },
   delete: {
     run: (bed, volume) => bed.removeVolume(volume),
     recover: async (bed, volume) => {
-      if (await bed.driver.hasVolume(bed.pool, volume)) await bed.removeVolume(volume);
+      if (await bed.driver.volumes.exists(bed.pool, volume)) await bed.removeVolume(volume);
     },
-    happened: async (bed, volume) => !(await bed.driver.hasVolume(bed.pool, volume)),
+    happened: async (bed, volume) => !(await bed.driver.volumes.exists(bed.pool, volume)),
   },
 };
 
@@ -92,15 +92,15 @@ async function crashEverywhere(bed: Bed, step: Step, volume: VolumeSpec): Promis
     } catch (error) {
       throw new Error(`killed at program ${at}: ${error instanceof Error ? error.stack : String(error)}`, { cause: error });
     }
-    if (await bed.driver.hasVolume(bed.pool, other)) await bed.removeVolume(other);
+    if (await bed.driver.volumes.exists(bed.pool, other)) await bed.removeVolume(other);
   }
 }
 
 /** What an earlier round has left as it was is used again. */
 async function prepare(bed: Bed, volume: VolumeSpec): Promise<void> {
-  if (await bed.driver.hasVolume(bed.pool, volume)) {
+  if (await bed.driver.volumes.exists(bed.pool, volume)) {
     const extra: SnapshotRef = refOf(volume, 't');
-    if (existsSync(bed.driver.snapshotPath(bed.pool, extra))) await bed.driver.deleteSnapshot(bed.pool, extra);
+    if (existsSync(bed.driver.snapshots.path(bed.pool, extra))) await bed.driver.snapshots.delete(bed.pool, extra);
     if ((await bed.read(volume)) === 'new') return;
     await bed.removeVolume(volume);
   }
@@ -122,7 +122,7 @@ async function check(bed: Bed, { recover, happened }: Step, { volume, other, kil
   if (killed || isRename) await recover?.(bed, volume, other);
   const isDone = await happened(bed, volume, other);
   assert.ok(isDone || killed || isRename, 'the step came to its end and did nothing');
-  if (!(await bed.driver.hasVolume(bed.pool, volume))) return assert.equal(happened, STEPS['delete']?.happened);
+  if (!(await bed.driver.volumes.exists(bed.pool, volume))) return assert.equal(happened, STEPS['delete']?.happened);
   assert.equal(await bed.readSnapshot(volume, 's'), 'old');
   if (happened !== STEPS['restore']?.happened || !isDone) assert.equal(await bed.read(volume), 'new');
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { Bed } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { DISK, shell, SMALL, withSnapshot } from './foreign-cases.js';
@@ -14,7 +14,7 @@ export const DAMAGE_CASES: readonly Case[] = [
   { name: 'damage: keys are loaded, and a locked volume is named', kinds: ['zfs'], run: locked },
 ];
 
-const reach = async (bed: Bed, volume: VolumeSpec): Promise<void> => bed.driver.reachVolume?.(bed.pool, volume);
+const reach = async (bed: Bed, volume: VolumeSpec): Promise<void> => bed.driver.volumes.activate(bed.pool, volume);
 
 async function leftovers(bed: Bed): Promise<void> {
   const point = join(bed.pool.path, '.staging/copy-0123456789abcdef');
@@ -37,7 +37,7 @@ async function broken(bed: Bed): Promise<void> {
   shell(`umount ${bed.pathOf(volume)}; dd if=/dev/zero of=${device} bs=1M count=2 conv=fsync status=none`);
   await bed.restart({ reboot: true });
   assert.equal(await bed.read(healthy), 'kept');
-  for (const use of [() => reach(bed, volume), () => bed.snapshot(volume, 't'), () => bed.driver.openFiles(bed.pool, volume)])
+  for (const use of [() => reach(bed, volume), () => bed.snapshot(volume, 't'), () => bed.driver.volumes.openFiles(bed.pool, volume)])
     await assert.rejects(use, /Volume "custom\/default_v" of storage pool .* is unusable/);
   await assert.rejects(bed.write(volume, 'lost'), /EROFS/);
   await bed.restore(volume, 's');
@@ -57,13 +57,13 @@ async function locked(bed: Bed): Promise<void> {
   for (const one of [healthy, DISK]) await other.write(one, 'kept');
   const [volume, dataset] = [{ ...healthy, diskName: 'default_v' }, `${root}/custom/default_v`];
   shell(`zfs create ${encrypted} ${dataset}; zfs set keylocation=prompt ${dataset}`);
-  await other.driver.unmountPool(other.pool);
+  await other.driver.pools.unmount(other.pool);
   await bed.restart({ reboot: true });
 
   await rename(key, `${key}.away`);
-  await assert.rejects(other.driver.mountPool(other.pool), new RegExp(`"${root}" is locked: .*zfs load-key ${root}`));
+  await assert.rejects(other.driver.pools.mount(other.pool), new RegExp(`"${root}" is locked: .*zfs load-key ${root}`));
   await rename(`${key}.away`, key);
-  await other.driver.mountPool(other.pool);
+  await other.driver.pools.mount(other.pool);
   assert.deepEqual([await other.read(healthy), await other.read(DISK)], ['kept', 'kept']);
   await assert.rejects(reach(other, volume), new RegExp(`"custom/default_v" .* has to be typed. Run "zfs load-key ${dataset}"`));
   shell(`zfs load-key ${dataset} <${key}`);

@@ -4,10 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CUSTOM_DISK_LAYOUT, MACHINE_LAYOUT, packedParts, unpackParts } from '@incus/drivers/image/backup-layout.js';
-import { packBackup } from '@incus/drivers/image/backup-pack.js';
+import { CUSTOM_DISK_LAYOUT, MACHINE_LAYOUT, packedParts, unpackParts } from '@incus/drivers/image/backup/backup-layout.js';
+import { packBackup } from '@incus/drivers/image/backup/backup-pack.js';
 import { diskBytesIn, holdsDisk } from '@incus/drivers/disk/disk-file.js';
-import type { ImageFiles, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { diskType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, KINDS, never, refOf } from './bed.js';
@@ -27,12 +28,12 @@ export async function disksGrow(bed: Bed): Promise<void> {
     await bed.write(volume, 'old');
     await bed.snapshot(volume, 's');
     await bed.write(volume, 'new');
-    await bed.driver.setSize(bed.pool, { ...volume, config: { ...volume.config, size: '32MiB' } });
+    await bed.driver.volumes.setSize(bed.pool, { ...volume, config: { ...volume.config, size: '32MiB' } });
     assert.equal(await bytes(), 32 * MIB);
-    await assert.rejects(bed.driver.setSize(bed.pool, volume), /cannot be shrunk/);
+    await assert.rejects(bed.driver.volumes.setSize(bed.pool, volume), /cannot be shrunk/);
     assert.equal(await bed.read(volume), 'new');
-    await bed.driver.restoreSnapshot(bed.pool, refOf(volume, 's'), never);
-    await bed.driver.finishRestore(bed.pool, volume);
+    await bed.driver.snapshots.restore(bed.pool, refOf(volume, 's'), never);
+    await bed.driver.volumes.finishRestore(bed.pool, volume);
     assert.deepEqual([await bed.read(volume), await bytes()], ['old', 16 * MIB]);
   }
 }
@@ -45,24 +46,24 @@ export async function machinesAreClones(bed: Bed): Promise<void> {
   execFileSync('qemu-img', ['convert', '-f', 'raw', '-O', 'qcow2', raw, packed]);
   execFileSync('tar', ['--create', '--file', metadata, '--directory', folder, 'metadata.yaml']);
   const image: ImageFiles = { fingerprint: randomBytes(32).toString('hex'), metadataPath: metadata, rootfsPath: packed };
-  const launch = (volume: VolumeSpec): Promise<void> => bed.driver.createVolumeFromImage(bed.pool, volume, image, ignore, never);
+  const launch = (volume: VolumeSpec): Promise<void> => bed.driver.images.createVolume(bed.pool, volume, image, ignore, never);
   const other = { ...MACHINE, diskName: 'w' };
   for (const volume of [MACHINE, other]) await launch(volume);
   await bed.write(MACHINE, 'mine');
   await bed.driver.settled(bed.pool);
   await assert.rejects(launch({ ...MACHINE, diskName: 'x', config: { size: '4MiB' } }), /exceeds specified volume size/);
-  await bed.driver.deleteImage(bed.pool, image.fingerprint);
+  await bed.driver.images.delete(bed.pool, image.fingerprint);
   assert.deepEqual([await bed.read(MACHINE), await bed.read(other)], ['mine', '']);
   assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
   await bed.removeVolume(other);
   const unified = { fingerprint: randomBytes(32).toString('hex'), metadataPath: join(folder, 'unified.tar'), rootfsPath: undefined };
   await rename(packed, join(folder, 'rootfs.img'));
   execFileSync('tar', ['--create', '--file', unified.metadataPath, '--directory', folder, 'metadata.yaml', 'rootfs.img']);
-  await bed.driver.createVolumeFromImage(bed.pool, other, unified, ignore, never);
+  await bed.driver.images.createVolume(bed.pool, other, unified, ignore, never);
   await bed.driver.settled(bed.pool);
   assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
   assert.equal(existsSync(join(bed.pool.path, 'images', unified.fingerprint)), bed.pool.config['lvm.use_thinpool'] !== 'false');
-  await bed.driver.deleteImage(bed.pool, unified.fingerprint);
+  await bed.driver.images.delete(bed.pool, unified.fingerprint);
   await rm(folder, { recursive: true });
 }
 
@@ -102,35 +103,35 @@ export async function disksTravel(bed: Bed): Promise<void> {
 }
 
 export async function copyWhole(from: Bed, volume: VolumeSpec, to: Bed, copy: VolumeSpec): Promise<void> {
-  await to.driver.createVolumeFromCopy(to.pool, copy, { pool: from.pool, from: volume }, never);
-  await from.driver.reachSnapshot(from.pool, refOf(volume, 's'));
+  await to.driver.volumes.copy(to.pool, copy, { pool: from.pool, from: volume }, never);
+  await from.driver.snapshots.activate(from.pool, refOf(volume, 's'));
   const snapshot = { ...refOf(copy, 's'), ...(copy.content === undefined ? {} : { content: copy.content }) };
-  await to.driver.createSnapshot(to.pool, snapshot, never, { pool: from.pool, from: refOf(volume, 's') });
+  await to.driver.snapshots.create(to.pool, snapshot, never, { pool: from.pool, from: refOf(volume, 's') });
 }
 
 export async function send(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
-  const [type] = bed.driver.transferTypes(bed.pool).filter(({ method }) => method === 'rsync');
+  const [type] = bed.driver.transfers.types(bed.pool).filter(({ method }) => method === 'rsync');
   assert.ok(type !== undefined);
   const [here, there] = channelPair();
   const order = { type: diskType(type), snapshots: ['s'], refresh: false, signal: never, onProgress: ignore };
   await Promise.all([
-    bed.driver.sendOver(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }),
-    bed.driver.receiveOver(bed.pool, copy, { ...order, channel: there, twice: false }),
+    bed.driver.transfers.send(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }),
+    bed.driver.transfers.receive(bed.pool, copy, { ...order, channel: there, twice: false }),
   ]);
 }
 
 export async function unpack(bed: Bed, volume: VolumeSpec, copy: VolumeSpec): Promise<void> {
   const layout = volume.type === 'custom' ? CUSTOM_DISK_LAYOUT : MACHINE_LAYOUT;
   const target = join(bed.place.folder, 'backup.tar');
-  const reached = await bed.driver.reachSnapshot(bed.pool, refOf(volume, 's'));
+  const reached = await bed.driver.snapshots.activate(bed.pool, refOf(volume, 's'));
   const trees = [...(await packedParts(layout, reached, 's')), ...(await packedParts(layout, bed.pathOf(volume)))];
   await packBackup({ index: 'name: v\n', config: volume.type === 'custom' ? undefined : 'name: v\n', trees, compression: 'gzip', target });
-  await bed.driver.createVolume(bed.pool, copy, never, (directory, disk) =>
+  await bed.driver.volumes.create(bed.pool, copy, never, (directory, disk) =>
     unpackParts(target, layout, undefined, { directory, disk }, never),
   );
   const { type, diskName, content } = copy;
   const snapshot = { type, diskName, snapshot: 's', ...(content === undefined ? {} : { content }) };
-  await bed.driver.createSnapshot(bed.pool, snapshot, never, (directory, disk) =>
+  await bed.driver.snapshots.create(bed.pool, snapshot, never, (directory, disk) =>
     unpackParts(target, layout, 's', { directory, disk }, never),
   );
   assert.ok(await holdsDisk(bed.pathOf(copy)));

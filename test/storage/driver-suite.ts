@@ -3,8 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, never, refOf } from './bed.js';
 import { disksGrow, disksTravel, machinesAreClones } from './disk-cases.js';
@@ -32,14 +31,14 @@ export const CASES: readonly Case[] = [
       assert.equal(existsSync(bed.pathOf(two, 'rootfs/note')), false);
       assert.ok(existsSync(bed.pathOf(two, 'rootfs/bin/busybox')));
       assert.equal(lstatSync(bed.pathOf(one)).mode & 0o7777, 0o100);
-      await bed.driver.prepareVolume(bed.pool, one, 1_000_000);
+      await bed.driver.volumes.prepare(bed.pool, one, 1_000_000);
       assert.deepEqual([lstatSync(bed.pathOf(one)).uid, lstatSync(bed.pathOf(two)).uid], [1_000_000, 0]);
       await assert.rejects(bed.launch('one'), /already exists/);
       // Containers outlive the image that they were made of, and a new one unpacks it again.
       await bed.driver.settled(bed.pool);
       // In a thick pool it would reserve a whole volume.
       assert.equal(readdirSync(join(bed.pool.path, 'images')).length, bed.pool.config['lvm.use_thinpool'] === 'false' ? 0 : 1);
-      await bed.driver.deleteImage(bed.pool, bed.place.image.fingerprint);
+      await bed.driver.images.delete(bed.pool, bed.place.image.fingerprint);
       assert.equal(await bed.read(one), 'mine');
       await bed.removeVolume(two);
       await bed.launch('two');
@@ -51,8 +50,8 @@ export const CASES: readonly Case[] = [
       const volume = await bed.custom('default_v', IDS);
       const { uid, gid, mode } = lstatSync(bed.pathOf(volume));
       assert.deepEqual([uid, gid, mode & 0o7777], [1000, 1001, 0o750]);
-      assert.deepEqual(await bed.driver.listVolumes(bed.pool), [{ type: 'custom', diskName: 'default_v' }]);
-      await assert.rejects(bed.driver.deletePool(bed.pool), /in use/);
+      assert.deepEqual(await bed.driver.volumes.list(bed.pool), [{ type: 'custom', diskName: 'default_v' }]);
+      await assert.rejects(bed.driver.pools.delete(bed.pool), /in use/);
     },
   },
   {
@@ -63,23 +62,23 @@ export const CASES: readonly Case[] = [
         await bed.write(volume, text);
         await bed.snapshot(volume, text);
       }
-      assert.deepEqual(await bed.driver.listSnapshots(bed.pool, volume), ['first', 'second', 'third']);
+      assert.deepEqual(await bed.driver.snapshots.list(bed.pool, volume), ['first', 'second', 'third']);
       await assert.rejects(bed.snapshot(volume, 'first'), /already exists/);
-      await assert.rejects(bed.driver.deleteVolume(bed.pool, volume), /snapshots/);
+      await assert.rejects(bed.driver.volumes.delete(bed.pool, volume), /snapshots/);
       await bed.write(volume, 'now');
-      await bed.driver.restoreSnapshot(bed.pool, refOf(volume, 'second'), never);
+      await bed.driver.snapshots.restore(bed.pool, refOf(volume, 'second'), never);
       assert.equal(await bed.read(volume), 'second');
-      await bed.driver.undoRestore(bed.pool, volume);
+      await bed.driver.volumes.undoRestore(bed.pool, volume);
       assert.equal(await bed.read(volume), 'now');
       for (const text of ['second', 'third', 'first']) {
-        await bed.driver.restoreSnapshot(bed.pool, refOf(volume, text), never);
-        await bed.driver.finishRestore(bed.pool, volume);
+        await bed.driver.snapshots.restore(bed.pool, refOf(volume, text), never);
+        await bed.driver.volumes.finishRestore(bed.pool, volume);
         assert.equal(await bed.read(volume), text);
         for (const kept of ['first', 'second', 'third']) assert.equal(await bed.readSnapshot(volume, kept), kept);
       }
-      await bed.driver.renameSnapshot(bed.pool, refOf(volume, 'second'), 'other');
-      await bed.driver.deleteSnapshot(bed.pool, refOf(volume, 'first'));
-      assert.deepEqual(await bed.driver.listSnapshots(bed.pool, volume), ['other', 'third']);
+      await bed.driver.snapshots.rename(bed.pool, refOf(volume, 'second'), 'other');
+      await bed.driver.snapshots.delete(bed.pool, refOf(volume, 'first'));
+      assert.deepEqual(await bed.driver.snapshots.list(bed.pool, volume), ['other', 'third']);
       assert.equal(await bed.readSnapshot(volume, 'other'), 'second');
       await bed.write(volume, 'again');
       await bed.snapshot(volume, 'first');
@@ -94,14 +93,14 @@ export const CASES: readonly Case[] = [
       await bed.snapshot(source, 's');
       await bed.write(source, 'new');
       const copy: VolumeSpec = { type: 'custom', diskName: 'default_b', config: {} };
-      await bed.driver.createVolumeFromCopy(bed.pool, copy, { pool: bed.pool, from: source }, never);
-      await bed.driver.createSnapshot(bed.pool, refOf(copy, 's'), never, { pool: bed.pool, from: refOf(source, 's') });
+      await bed.driver.volumes.copy(bed.pool, copy, { pool: bed.pool, from: source }, never);
+      await bed.driver.snapshots.create(bed.pool, refOf(copy, 's'), never, { pool: bed.pool, from: refOf(source, 's') });
       const part: VolumeSpec = { type: 'custom', diskName: 'default_c', config: {} };
-      await bed.driver.createVolumeFromCopy(bed.pool, part, { pool: bed.pool, from: refOf(source, 's') }, never);
+      await bed.driver.volumes.copy(bed.pool, part, { pool: bed.pool, from: refOf(source, 's') }, never);
       await bed.removeVolume(source);
       assert.deepEqual([await bed.read(copy), await bed.readSnapshot(copy, 's'), await bed.read(part)], ['new', 'old', 'old']);
-      await bed.driver.replaceVolume(bed.pool, copy, { pool: bed.pool, from: part }, never);
-      await bed.driver.finishRestore(bed.pool, copy);
+      await bed.driver.volumes.replace(bed.pool, copy, { pool: bed.pool, from: part }, never);
+      await bed.driver.volumes.finishRestore(bed.pool, copy);
       assert.deepEqual([await bed.read(copy), await bed.readSnapshot(copy, 's')], ['old', 'old']);
     },
   },
@@ -115,11 +114,11 @@ export const CASES: readonly Case[] = [
       ] as const;
       await bed.write(from, 'old');
       await bed.snapshot(from, 's-0');
-      await bed.driver.renameVolume(bed.pool, from, to);
-      assert.deepEqual(await bed.driver.listVolumes(bed.pool), [to]);
+      await bed.driver.volumes.rename(bed.pool, from, to);
+      assert.deepEqual(await bed.driver.volumes.list(bed.pool), [to]);
       assert.deepEqual([await bed.read(to), await bed.readSnapshot(to, 's-0')], ['old', 'old']);
-      await bed.driver.finishRename(bed.pool, to, last);
-      await bed.driver.finishRename(bed.pool, to, last);
+      await bed.driver.volumes.finishRename(bed.pool, to, last);
+      await bed.driver.volumes.finishRename(bed.pool, to, last);
       assert.deepEqual([await bed.read(last), await bed.readSnapshot(last, 's-0')], ['old', 'old']);
     },
   },
@@ -129,11 +128,11 @@ export const CASES: readonly Case[] = [
     run: async (bed) => {
       const volume = await bed.custom('default_v', { size: '24MiB' });
       await assert.rejects(bed.fill(volume, 30, 'big'), NO_SPACE);
-      await bed.driver.setSize(bed.pool, { ...volume, config: { size: '48MiB' } });
+      await bed.driver.volumes.setSize(bed.pool, { ...volume, config: { size: '48MiB' } });
       await bed.fill(volume, 30, 'big');
       await bed.snapshot(volume, 's');
-      await bed.driver.restoreSnapshot(bed.pool, refOf(volume, 's'), never);
-      await bed.driver.finishRestore(bed.pool, volume);
+      await bed.driver.snapshots.restore(bed.pool, refOf(volume, 's'), never);
+      await bed.driver.volumes.finishRestore(bed.pool, volume);
       await assert.rejects(bed.fill(volume, 30, 'more'), NO_SPACE);
     },
   },
@@ -145,8 +144,8 @@ export const CASES: readonly Case[] = [
       const bytesIn = async (name: string, mib: number): Promise<number> => {
         const fill = (directory: string): Promise<void> =>
           writeFile(join(directory, 'file'), randomBytes(mib * 1024 ** 2), { flush: true });
-        await bed.driver.createSnapshot(bed.pool, refOf(volume, name), never, fill);
-        const path = await bed.driver.reachSnapshot(bed.pool, refOf(volume, name));
+        await bed.driver.snapshots.create(bed.pool, refOf(volume, name), never, fill);
+        const path = await bed.driver.snapshots.activate(bed.pool, refOf(volume, name));
         assert.equal((await stat(join(path, 'file'))).size, mib * 1024 ** 2);
         const { blocks, bsize } = await statfs(path);
         return blocks * bsize;
@@ -163,7 +162,7 @@ export const CASES: readonly Case[] = [
       const refusal = (error: Error): void => assert.match(error.message, /^The files in the volume need more than/);
       const volume = await bed.custom('default_v', { size: '32MiB' });
       await bed.fill(volume, 20, 'big');
-      await bed.driver.setSize(bed.pool, { ...volume, config: { size: '12MiB' } }).catch(refusal);
+      await bed.driver.volumes.setSize(bed.pool, { ...volume, config: { size: '12MiB' } }).catch(refusal);
       assert.equal((await stat(bed.pathOf(volume, 'big'))).size, 20 * MIB);
       await bed.launch('c', { size: '4MiB' }).then(() => undefined, refusal);
     },
@@ -184,16 +183,16 @@ async function travels(bed: Bed): Promise<void> {
     await bed.write(volume, 'old');
     await bed.snapshot(volume, 's');
     await bed.write(volume, 'new');
-    await other.driver.createVolumeFromCopy(other.pool, { ...volume, diskName: 'copied' }, { pool: bed.pool, from: volume }, never);
+    await other.driver.volumes.copy(other.pool, { ...volume, diskName: 'copied' }, { pool: bed.pool, from: volume }, never);
     assert.equal(await other.read({ ...volume, diskName: 'copied' }), 'new');
-    for (const type of bed.driver.transferTypes(bed.pool)) {
+    for (const type of bed.driver.transfers.types(bed.pool)) {
       const target = { ...volume, diskName: `by-${type.method}` };
       const send = async (snapshots: readonly string[], refresh: boolean): Promise<void> => {
         const [here, there] = channelPair();
         const order = { type, snapshots, refresh, signal: never, onProgress: ignore };
         await Promise.all([
-          bed.driver.sendOver(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }),
-          other.driver.receiveOver(other.pool, target, { ...order, channel: there, twice: false }),
+          bed.driver.transfers.send(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }),
+          other.driver.transfers.receive(other.pool, target, { ...order, channel: there, twice: false }),
         ]);
       };
       await send(['s'], false);
@@ -201,7 +200,7 @@ async function travels(bed: Bed): Promise<void> {
       if (type.method !== 'rsync') continue;
       await bed.write(volume, 'newer');
       await send([], true);
-      await other.driver.finishRestore(other.pool, target);
+      await other.driver.volumes.finishRestore(other.pool, target);
       assert.deepEqual([await other.read(target), await other.readSnapshot(target, 's')], ['newer', 'old']);
     }
     await exports(bed, other);
@@ -212,7 +211,7 @@ async function travels(bed: Bed): Promise<void> {
 
 /** The driver's own format for backups, where it has one. */
 async function exports(bed: Bed, other: Bed): Promise<void> {
-  if (!isStreaming(bed.driver) || !isStreaming(other.driver)) return;
+  if (bed.driver.backups === undefined || other.driver.backups === undefined) return;
   const volume = await bed.custom('default_e');
   await bed.write(volume, 'old');
   await bed.snapshot(volume, 's');
@@ -221,12 +220,12 @@ async function exports(bed: Bed, other: Bed): Promise<void> {
   try {
     const [sent, arrived] = [join(folder, 'sent'), join(folder, 'arrived')];
     for (const one of [sent, arrived]) await mkdir(one);
-    const files = await bed.driver.sendVolume(bed.pool, volume, { snapshots: ['s'], extraFiles: {}, folder: sent, signal: never });
+    const files = await bed.driver.backups.send(bed.pool, volume, { snapshots: ['s'], extraFiles: {}, folder: sent, signal: never });
     for (const { name, path } of files) {
       await mkdir(join(arrived, name, '..'), { recursive: true });
       await copyFile(path, join(arrived, name));
     }
-    await other.driver.receiveVolume(other.pool, volume, { snapshots: ['s'], folder: arrived, signal: never });
+    await other.driver.backups.receive(other.pool, volume, { snapshots: ['s'], folder: arrived, signal: never });
     assert.deepEqual([await other.read(volume), await other.readSnapshot(volume, 's')], ['new', 'old']);
   } finally {
     await rm(folder, { recursive: true });
@@ -245,7 +244,7 @@ async function survives(bed: Bed): Promise<void> {
     await bed.restart({ reboot });
     for (const volume of [container, custom])
       assert.deepEqual([await bed.read(volume), await bed.readSnapshot(volume, 's')], ['new', 'old']);
-    const { space } = await bed.driver.resources(bed.pool);
+    const { space } = await bed.driver.pools.resources(bed.pool);
     assert.ok(space.used > 0 && space.total > space.used);
     await bed.removeVolume(await bed.launch('another'));
   }
@@ -276,10 +275,10 @@ async function refusesWhenFull(bed: Bed): Promise<void> {
     const volume = await bed.custom('default_v', { size: '110MiB' });
     await bed.fill(volume, 90, 'big');
     const copy = (diskName: string): Promise<void> =>
-      small.driver.createVolumeFromCopy(small.pool, { ...volume, diskName }, { pool: bed.pool, from: volume }, never);
+      small.driver.volumes.copy(small.pool, { ...volume, diskName }, { pool: bed.pool, from: volume }, never);
     await copy('default_one');
     await assert.rejects(copy('default_two'), /space|quota/i);
-    assert.deepEqual(await small.driver.listVolumes(small.pool), [{ type: 'custom', diskName: 'default_one' }]);
+    assert.deepEqual(await small.driver.volumes.list(small.pool), [{ type: 'custom', diskName: 'default_one' }]);
     assert.equal((await stat(small.pathOf({ type: 'custom', diskName: 'default_one' }, 'big'))).size, 90 * MIB);
     await small.removeVolume({ type: 'custom', diskName: 'default_one' });
   } finally {

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
-import type { PlannedChange, VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
+import type { PlannedChange } from '@incus/drivers/storage/contract/volumes.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { Bed, never, refOf } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { ask } from './key-cases.js';
@@ -32,7 +32,7 @@ export async function refusal(change: Promise<unknown>, ...names: readonly strin
 
 export const shell = (command = ''): string => ask('sh', '-ec', command);
 export const check = (bed: Bed, volume: VolumeSpec, action: PlannedChange['action']): Promise<void> =>
-  bed.driver.checkForeignObjects(bed.pool, volume, { action });
+  bed.driver.volumes.checkForeignObjects(bed.pool, volume, { action });
 
 /** Says "old" in its snapshot `s`, and "new" itself. */
 export async function withSnapshot(bed: Bed, volume: VolumeSpec): Promise<VolumeSpec> {
@@ -45,9 +45,9 @@ export async function withSnapshot(bed: Bed, volume: VolumeSpec): Promise<Volume
 /** Every change that drops the volume's content is refused. @returns the commands for a restore */
 export async function refusesAll(bed: Bed, volume: VolumeSpec, ...names: readonly string[]): Promise<string[]> {
   for (const action of ['delete', 'move'] as const) await refusal(check(bed, volume, action), ...names);
-  await refusal(bed.driver.replaceVolume(bed.pool, volume, { pool: bed.pool, from: refOf(volume, 's') }, never), ...names);
+  await refusal(bed.driver.volumes.replace(bed.pool, volume, { pool: bed.pool, from: refOf(volume, 's') }, never), ...names);
   const commands = await refusal(bed.restore(volume, 's'), ...names);
-  assert.deepEqual([await bed.read(volume), await bed.driver.listSnapshots(bed.pool, volume)], ['new', ['s']]);
+  assert.deepEqual([await bed.read(volume), await bed.driver.snapshots.list(bed.pool, volume)], ['new', ['s']]);
   return commands;
 }
 
@@ -59,7 +59,7 @@ async function mounts(bed: Bed): Promise<void> {
   try {
     await writeFile(join(point, 'file'), 'kept');
     const [removal] = await refusesAll(bed, volume, point);
-    await refusal(bed.driver.renameVolume(bed.pool, volume, { ...volume, diskName: 'default_w' }), point);
+    await refusal(bed.driver.volumes.rename(bed.pool, volume, { ...volume, diskName: 'default_w' }), point);
     await refusal(bed.removeVolume(volume), point);
     await bed.restart({ reboot: false });
     assert.equal(await readFile(join(point, 'file'), 'utf8'), 'kept');
@@ -78,13 +78,13 @@ async function unknownSnapshots(bed: Bed): Promise<void> {
     dir: `mkdir ${place}`,
     btrfs: `btrfs subvolume snapshot -r ${bed.pathOf(volume)} ${place}`,
     zfs: `zfs snapshot ${name}/custom/default_v@snapshot-manual`,
-    lvm: `lvcreate --snapshot --name custom_default_v-manual ${bed.driver.cachesImages?.(bed.pool) ? '' : '--size 4m'} ${name}/custom_default_v`,
+    lvm: `lvcreate --snapshot --name custom_default_v-manual ${bed.driver.definition.capabilities(bed.pool.config).cachesImages ? '' : '--size 4m'} ${name}/custom_default_v`,
   };
   shell(creation[bed.kind.driver as keyof typeof creation]);
   // From the next start on, it looks like one of ours.
   await bed.restart({ reboot: false });
   const deletion = (): Promise<void> =>
-    bed.driver.checkForeignObjects(bed.pool, volume, { action: 'delete', storedSnapshots: new Set('s') });
+    bed.driver.volumes.checkForeignObjects(bed.pool, volume, { action: 'delete', storedSnapshots: new Set('s') });
   shell((await refusal(deletion(), 'manual'))[0]);
   await deletion();
 }
@@ -97,9 +97,9 @@ async function poolEntries(bed: Bed): Promise<void> {
     await writeFile(join(directory, 'file'), 'kept');
   }
   await other.restart({ reboot: false });
-  await assert.rejects(other.driver.deletePool(other.pool), /still holds "custom-snapshots\/archive"/);
+  await assert.rejects(other.driver.pools.delete(other.pool), /still holds "custom-snapshots\/archive"/);
   shell(`rm ${directories.pop()}/file; rmdir ${other.pool.path}/custom-snapshots/archive`);
-  const [removal] = await refusal(other.driver.deletePool(other.pool), ...directories);
+  const [removal] = await refusal(other.driver.pools.delete(other.pool), ...directories);
   for (const directory of directories) assert.equal(await readFile(join(directory, 'file'), 'utf8'), 'kept');
   await other.custom('default_v', SMALL);
   shell(removal);
@@ -122,19 +122,19 @@ async function subvolumes(bed: Bed): Promise<void> {
     );
     const [removal = ''] = await refusesAll(bed, volume, `${snapper}/1`);
     assert.doesNotMatch(removal, /docker/);
-    await bed.driver.deleteSnapshot(bed.pool, refOf(volume, 's'));
+    await bed.driver.snapshots.delete(bed.pool, refOf(volume, 's'));
     await refusal(bed.removeVolume(volume), `${snapper}/1`);
     shell(removal);
     await bed.removeVolume(volume);
-    if (volume === container) await assert.rejects(bed.driver.deletePool(bed.pool), /in use/);
-    else await refusal(bed.driver.deletePool(bed.pool), `btrfs subvolume "${outside}"`);
+    if (volume === container) await assert.rejects(bed.driver.pools.delete(bed.pool), /in use/);
+    else await refusal(bed.driver.pools.delete(bed.pool), `btrfs subvolume "${outside}"`);
     assert.equal(await readFile(join(outside, volume === container ? 'rootfs/note' : 'note'), 'utf8'), 'new');
     shell(`btrfs subvolume delete ${outside}`);
   }
 }
 
 async function forgedSubvolumes(bed: Bed): Promise<void> {
-  assert.ok(isStreaming(bed.driver));
+  assert.ok(bed.driver.backups !== undefined);
   const [forger, victim] = [await bed.launch('forger'), await bed.launch('victim')];
   const [root, layer] = [bed.pathOf(victim), bed.pathOf(victim, 'rootfs/layer')];
   shell(`btrfs subvolume create ${layer}; echo kept >${layer}/file`);
@@ -147,15 +147,15 @@ async function forgedSubvolumes(bed: Bed): Promise<void> {
   for (const volume of [forger, victim]) await check(bed, volume, 'move');
   const request = { snapshots: [], folder: await mkdtemp(join(bed.place.folder, 'streams-')), signal: never };
   const copy = { ...victim, diskName: 'copy' };
-  await bed.driver.sendVolume(bed.pool, victim, { ...request, extraFiles: {} });
-  await bed.driver.receiveVolume(bed.pool, copy, request);
+  await bed.driver.backups.send(bed.pool, victim, { ...request, extraFiles: {} });
+  await bed.driver.backups.receive(bed.pool, copy, request);
   assert.equal(await readFile(bed.pathOf(copy, 'rootfs/layer/file'), 'utf8'), 'kept\n');
 
   const stray = bed.pathOf(victim, 'stray');
   ask('btrfs', 'subvolume', 'create', stray);
   await rm(request.folder, { recursive: true });
-  await bed.driver.sendVolume(bed.pool, victim, { ...request, extraFiles: {} });
-  await assert.rejects(bed.driver.receiveVolume(bed.pool, { ...victim, diskName: 'refused' }, request), /"\/stray" is outside/);
+  await bed.driver.backups.send(bed.pool, victim, { ...request, extraFiles: {} });
+  await assert.rejects(bed.driver.backups.receive(bed.pool, { ...victim, diskName: 'refused' }, request), /"\/stray" is outside/);
   await rm(request.folder, { recursive: true });
   ask('btrfs', 'subvolume', 'delete', stray);
   await bed.removeVolume(victim);
@@ -163,7 +163,7 @@ async function forgedSubvolumes(bed: Bed): Promise<void> {
 
 async function lvmSnapshots(bed: Bed): Promise<void> {
   // A thin pool of this size leaves room in the group for snapshots that are not thin.
-  const isThin = bed.driver.cachesImages?.(bed.pool) === true;
+  const isThin = bed.driver.definition.capabilities(bed.pool.config).cachesImages;
   await bed.withDisks(1, async ([device = '']) => {
     const other = await Bed.make(bed.kind, bed.place, 'backups', { source: device, size: isThin ? '128MiB' : '' });
     const group = other.pool.name;

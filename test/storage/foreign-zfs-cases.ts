@@ -54,7 +54,7 @@ async function dependents(bed: Bed): Promise<void> {
   const [removal] = await refusesAll(bed, volume, `${dataset}#mark`, `${dataset}/db`);
   shell(removal);
   ask('zfs', 'hold', 'my backup', `${dataset}@snapshot-s`);
-  const deletion = (): Promise<void> => bed.driver.checkForeignObjects(bed.pool, refOf(volume, 's'), { action: 'delete' });
+  const deletion = (): Promise<void> => bed.driver.volumes.checkForeignObjects(bed.pool, refOf(volume, 's'), { action: 'delete' });
   shell((await refusal(deletion(), 'hold "my backup"'))[0]);
   await deletion();
   await bed.restore(volume, 's');
@@ -83,12 +83,12 @@ async function sanoid(bed: Bed): Promise<void> {
   assert.equal(await other.read(volume), 'old');
   await check(other, volume, 'delete');
   await other.removeVolume(volume);
-  await other.driver.deleteImage(other.pool, other.place.image.fingerprint);
+  await other.driver.images.delete(other.pool, other.place.image.fingerprint);
   await other.restart({ reboot: false });
   await other.removeVolume(await other.custom('default_v'));
   assert.deepEqual(guids(), before);
   assert.equal(listed(`${root}/deleted/containers`, 'snapshot').filter((name) => /\/c-\w+@autosnap_1$/.test(name)).length, 1);
-  shell((await refusal(other.driver.deletePool(other.pool), 'hold "sending"', `${root}@autosnap_1`))[0]);
+  shell((await refusal(other.driver.pools.delete(other.pool), 'hold "sending"', `${root}@autosnap_1`))[0]);
   // With the snapshots gone, the next start frees what was set aside.
   await other.restart({ reboot: false });
   assert.deepEqual(listed(`${root}/deleted/containers`, 'filesystem'), [`${root}/deleted/containers`]);

@@ -11,7 +11,7 @@ import { MirrorTarget } from '@incus/drivers/instance/qemu/block/mirror-target.j
 import { nodeName } from '@incus/drivers/instance/qemu/options/qemu-names.js';
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { groupOf, thinPoolOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { Bed, ignore, KINDS, never } from './bed.js';
 import { copyWhole, send, unpack } from './disk-cases.js';
@@ -131,7 +131,7 @@ const withoutZeroing = (bed: Bed): Promise<void> =>
       await make(bed, disk('deleted'), [{ at: 0, data: Buffer.alloc(BYTES, 'old') }]);
       await bed.removeVolume(disk('deleted'));
       await make(files, disk('a'), PIECES);
-      await bed.driver.createVolumeFromCopy(bed.pool, disk('a'), { pool: files.pool, from: disk('a') }, never);
+      await bed.driver.volumes.copy(bed.pool, disk('a'), { pool: files.pool, from: disk('a') }, never);
       await expectSparse(bed, disk('a'), 'copy');
     } finally {
       for (const setting of ['--zero=y', '--discards=passdown']) said('lvchange', setting, thinPool);

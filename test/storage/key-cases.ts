@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { type MountEntry, readMounts } from '@incus/drivers/host/mount.js';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { Bed, never } from './bed.js';
 import type { Case } from './driver-suite.js';
 
@@ -48,14 +48,14 @@ async function fileSystems(bed: Bed): Promise<void> {
     assert.deepEqual([type, options.includes('noatime'), await bed.read(volume)], [volume.config['block.filesystem'], true, 'old']);
   }
   const custom = volumes[2];
-  await bed.driver.setSize(bed.pool, { ...custom, config: { size: '48MiB' } });
+  await bed.driver.volumes.setSize(bed.pool, { ...custom, config: { size: '48MiB' } });
   await bed.fill(custom, 26, 'big');
   await assert.rejects(bed.set(custom, { 'block.filesystem': 'xfs' }), /block.filesystem cannot be changed/);
   await assert.rejects(bed.set(custom, { 'block.mount_options': 'nonsense' }), /cannot be mounted with/);
   await bed.set(custom, { 'block.mount_options': 'noexec' });
   assert.match((await mountOf(bed, custom)).options, /noexec/);
-  assert.ok(((await bed.driver.usageBytes(bed.pool, custom)) ?? 0) > 0);
-  await bed.driver.deleteImage(bed.pool, bed.place.image.fingerprint);
+  assert.ok(((await bed.driver.volumes.usageBytes(bed.pool, custom)) ?? 0) > 0);
+  await bed.driver.images.delete(bed.pool, bed.place.image.fingerprint);
 }
 
 async function datasetKeys(bed: Bed): Promise<void> {
@@ -72,7 +72,7 @@ async function datasetKeys(bed: Bed): Promise<void> {
   assert.deepEqual(zfsGet('volblocksize,volsize', `${bed.pool.name}/containers/b`).map(Number), [65_536, 32 * MIB]);
   assert.ok(existsSync(bed.pathOf(block, 'rootfs/bin/busybox')));
   await bed.driver.settled(bed.pool);
-  await bed.driver.deleteImage(bed.pool, bed.place.image.fingerprint);
+  await bed.driver.images.delete(bed.pool, bed.place.image.fingerprint);
 }
 
 async function zvolReservations(bed: Bed): Promise<void> {
@@ -86,9 +86,9 @@ async function zvolReservations(bed: Bed): Promise<void> {
     await bed.make(volume);
     assert.ok(reserved() >= 16 * MIB);
     const copy = { ...volume, diskName: `${volume.diskName}2` };
-    await bed.driver.createVolumeFromCopy(bed.pool, copy, { pool: bed.pool, from: volume }, never);
+    await bed.driver.volumes.copy(bed.pool, copy, { pool: bed.pool, from: volume }, never);
     assert.ok(reserved(copy) >= 16 * MIB);
-    await bed.driver.setSize(bed.pool, { ...volume, config: { ...volume.config, size: '32MiB' } });
+    await bed.driver.volumes.setSize(bed.pool, { ...volume, config: { ...volume.config, size: '32MiB' } });
     assert.ok(reserved() >= 32 * MIB);
     await bed.set(copy, { 'zfs.reserve_space': 'false' });
     assert.equal(reserved(copy), 0);
@@ -107,12 +107,12 @@ async function zfsPoolKeys(bed: Bed): Promise<void> {
     await other.driver.settled(other.pool);
     for (const [value, origin] of Object.entries({ true: /c@copy-/, false: /^-$/, rebase: /@readonly$/ })) {
       await other.setPool({ 'zfs.clone_copy': value });
-      await other.driver.createVolumeFromCopy(other.pool, { ...volume, diskName: value }, { pool: other.pool, from: volume }, never);
+      await other.driver.volumes.copy(other.pool, { ...volume, diskName: value }, { pool: other.pool, from: volume }, never);
       assert.match(zfsGet('origin', `${name}/containers/${value}`).join(), origin);
     }
     await assert.rejects(other.setPool({ 'zfs.pool_name': 'else' }), /cannot be changed/);
     await other.setPool({ 'zfs.export': 'false' });
-    await other.driver.unmountPool(other.pool);
+    await other.driver.pools.unmount(other.pool);
     assert.deepEqual(zfsGet('type', name), ['filesystem']);
     await other.remove();
   });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { loopFile } from '@incus/drivers/storage/loop-file.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { loopFile } from '@incus/drivers/storage/block/loop-file.js';
 import { Bed, never, refOf } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { ask, zfsGet } from './key-cases.js';
@@ -26,26 +26,26 @@ async function loopFiles(bed: Bed): Promise<void> {
   const file = loopFile(pool);
   const volume = await other.custom('default_v', SMALL);
   await other.write(volume, 'kept');
-  await assert.rejects(driver.abandonPool(pool), /in use/);
+  await assert.rejects(driver.pools.abandon(pool), /in use/);
   // Without our label, as a stock server leaves it.
-  await driver.releasePool(pool);
-  await assert.rejects(driver.abandonPool(pool), /holds data|in use/);
+  await driver.pools.release(pool);
+  await assert.rejects(driver.pools.abandon(pool), /holds data|in use/);
   const renamed = { ...pool, config: { ...pool.config, 'zfs.pool_name': 'absent', 'lvm.vg_name': 'absent' } };
-  await assert.rejects(driver.abandonPool(renamed), /holds data|in use/);
-  await driver.mountPool(pool);
+  await assert.rejects(driver.pools.abandon(renamed), /holds data|in use/);
+  await driver.pools.mount(pool);
   assert.equal(await other.read(volume), 'kept');
   await other.empty();
-  await driver.abandonPool(pool);
+  await driver.pools.abandon(pool);
   assert.equal(existsSync(file), false);
 
   await mkdir(dirname(file), { recursive: true });
   await writeFile(file, 'unknown');
-  await assert.rejects(driver.abandonPool(pool), /holds data/);
+  await assert.rejects(driver.pools.abandon(pool), /holds data/);
   assert.equal(await readFile(file, 'utf8'), 'unknown');
   // A crash came before it was formatted.
   await truncate(file, 0);
   await truncate(file, 100 * 1024 ** 2);
-  await driver.abandonPool(pool);
+  await driver.pools.abandon(pool);
   assert.equal(existsSync(file), false);
 }
 
@@ -68,8 +68,8 @@ async function foreignVolumes(bed: Bed): Promise<void> {
     const other = await Bed.make(bed.kind, bed.place, 'guest', { source: group, size: sizeIn(bed, '64MiB'), ...FORCE });
     const volume = await other.custom('default_v', SMALL);
     const taken = { ...volume, diskName: 'default_taken' };
-    await assert.rejects(other.driver.createVolumeFromCopy(other.pool, taken, { pool: other.pool, from: volume }, never), /already exists/);
-    await other.driver.unmountPool(other.pool);
+    await assert.rejects(other.driver.volumes.copy(other.pool, taken, { pool: other.pool, from: volume }, never), /already exists/);
+    await other.driver.pools.unmount(other.pool);
     const { IncusThinPool: isThinPoolActive = false, ...released } = activity(group);
     assert.deepEqual([released, isThinPoolActive], [{ ...foreign, custom_default_v: false }, false]);
     await other.remove();
@@ -91,8 +91,8 @@ async function twoPools(bed: Bed): Promise<void> {
   await second.write(theirs, 'kept too');
   await second.restart({ reboot: true });
   await first.restart({ reboot: false });
-  assert.deepEqual(await first.driver.listVolumes(first.pool), [{ type: 'container', diskName: 'mine' }]);
-  assert.deepEqual(await second.driver.listVolumes(second.pool), [{ type: 'custom', diskName: 'default_theirs' }]);
+  assert.deepEqual(await first.driver.volumes.list(first.pool), [{ type: 'container', diskName: 'mine' }]);
+  assert.deepEqual(await second.driver.volumes.list(second.pool), [{ type: 'custom', diskName: 'default_theirs' }]);
   assert.equal(await first.read(mine), 'kept');
   await first.remove();
   assert.ok(existsSync(loopFile(first.pool)));
@@ -109,7 +109,7 @@ async function foreignDatasets(bed: Bed): Promise<void> {
   for (const dataset of [`${other.pool.name}/images/archive`, `${other.pool.name}/db`]) {
     ask('zfs', 'create', '-p', dataset);
     await other.restart({ reboot: false });
-    await assert.rejects(other.driver.deletePool(other.pool), /leftover datasets/);
+    await assert.rejects(other.driver.pools.delete(other.pool), /leftover datasets/);
     assert.deepEqual(zfsGet('type', dataset), ['filesystem']);
     ask('zfs', 'destroy', dataset);
   }
@@ -131,14 +131,14 @@ async function suffixes(bed: Bed): Promise<void> {
     { ...before, diskName: 'default_c.block' },
     { ...iso, diskName: 'default_d.iso' },
   ];
-  await driver.renameVolume(pool, before, block);
-  await driver.createVolumeFromCopy(pool, copy, { pool, from: iso }, never);
-  await driver.renameSnapshot(pool, refOf(iso, 's'), 's.iso');
+  await driver.volumes.rename(pool, before, block);
+  await driver.volumes.copy(pool, copy, { pool, from: iso }, never);
+  await driver.snapshots.rename(pool, refOf(iso, 's'), 's.iso');
   await other.restart({ reboot: true });
   for (const volume of [machine, iso, block, copy]) assert.equal(await other.read(volume), 'kept');
   for (const volume of [machine, iso, block]) {
     const name = volume === iso ? 's.iso' : 's.block';
-    assert.deepEqual([await other.driver.listSnapshots(pool, volume), await other.readSnapshot(volume, name)], [[name], 'kept']);
+    assert.deepEqual([await other.driver.snapshots.list(pool, volume), await other.readSnapshot(volume, name)], [[name], 'kept']);
   }
   await other.remove();
 }

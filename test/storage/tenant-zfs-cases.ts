@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { VolumeSpec } from '@incus/drivers/storage/driver.js';
-import { isStreaming, streamName } from '@incus/drivers/storage/volume-streams.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { streamName } from '@incus/drivers/storage/contract/backups.js';
 import { type Bed, never } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { check, refusal, shell, withSnapshot } from './foreign-cases.js';
@@ -36,12 +36,12 @@ function withKey(run: (bed: Bed, encrypted: string) => Promise<void>): Case['run
 async function streams(bed: Bed, encrypted: string): Promise<void> {
   const [source, dataset] = [`${bed.pool.name}/source`, datasetOf(bed)];
   const upload = async (creation: string): Promise<void> => {
-    assert.ok(isStreaming(bed.driver));
+    assert.ok(bed.driver.backups !== undefined);
     const folder = await mkdtemp(join(bed.place.folder, 'streams-'));
     shell(`s=${source}; ${creation}; zfs snapshot -r $s@x; zfs hold -r mine $s@x
       zfs send -R -w -h $s@x >${folder}/${streamName('custom', '')}.bin; zfs release -r mine $s@x; zfs destroy -r $s`);
     try {
-      await bed.driver.receiveVolume(bed.pool, VOLUME, { snapshots: [], folder, signal: never });
+      await bed.driver.backups.receive(bed.pool, VOLUME, { snapshots: [], folder, signal: never });
     } finally {
       await rm(folder, { recursive: true });
     }
@@ -60,13 +60,13 @@ async function delegated(bed: Bed): Promise<void> {
   const [volume, dataset] = [await bed.custom('default_v', { 'zfs.delegate': 'true' }), datasetOf(bed)];
   shell(`d=${dataset}; zfs set incus-ts:foreign=keep $d; zfs snapshot $d@old; zfs hold 'my hold' $d@old; zfs bookmark $d@old $d#mark`);
   await refusal(check(bed, volume, 'delete'), '@old');
-  await bed.driver.delegateVolume?.(bed.pool, volume);
+  await bed.driver.volumes.delegate?.(bed.pool, volume);
   await bed.restore(await withSnapshot(bed, volume), 's');
   shell(`d=${dataset}; zfs create -u $d/child; zfs snapshot -r $d@snapshot-guest; zfs hold -r mine $d@snapshot-guest`);
   ask('zfs', 'set', '-u', 'incus:content_type=a\tb\nc', dataset);
   await bed.restart({ reboot: false });
   for (const action of ['move', 'delete'] as const)
-    await bed.driver.checkForeignObjects(bed.pool, volume, { action, storedSnapshots: new Set('s') });
+    await bed.driver.volumes.checkForeignObjects(bed.pool, volume, { action, storedSnapshots: new Set('s') });
   await bed.removeVolume(volume);
   assertGone(bed);
 }
@@ -77,12 +77,12 @@ async function ownKey(bed: Bed, encrypted: string): Promise<void> {
   await bed.restart({ reboot: true });
   await withSnapshot(bed, VOLUME);
   const refused = new RegExp(`encrypted with the key of "${dataset}"`);
-  await assert.rejects(bed.driver.replaceVolume(bed.pool, VOLUME, { pool: bed.pool, from: plain }, never), refused);
+  await assert.rejects(bed.driver.volumes.replace(bed.pool, VOLUME, { pool: bed.pool, from: plain }, never), refused);
   await assert.rejects(bed.restore(VOLUME, 's'), refused);
   assert.deepEqual([await bed.read(VOLUME), ...zfsGet('encryptionroot', dataset)], ['new', dataset]);
 
-  await bed.driver.delegateVolume?.(bed.pool, { ...VOLUME, config: { 'zfs.delegate': 'true' } });
+  await bed.driver.volumes.delegate?.(bed.pool, { ...VOLUME, config: { 'zfs.delegate': 'true' } });
   await bed.restart({ reboot: true });
-  await assert.rejects(async () => bed.driver.reachVolume?.(bed.pool, VOLUME), /a container may have chosen its keylocation/);
+  await assert.rejects(async () => bed.driver.volumes.activate(bed.pool, VOLUME), /a container may have chosen its keylocation/);
   assert.deepEqual(zfsGet('keystatus', dataset), ['unavailable']);
 }

@@ -5,9 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { BtrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
-import { DirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
-import type { ImageFiles, PoolSpec, SnapshotRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import { BTRFS, btrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
+import { dirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
+import type { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
+import type { PoolSpec, SnapshotRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { loopDevicesOf, whyNoBtrfs } from '../fixtures/btrfs.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 
@@ -29,27 +31,33 @@ let work: string;
 let image: ImageFiles;
 let incusDir: string;
 let pool: PoolSpec;
-let driver: BtrfsDriver;
+let driver: TreeDriver;
 const problems: string[] = [];
 const extraPools: PoolSpec[] = [];
 
 const onProblem = (what: string, error: unknown): void => void problems.push(`${what}: ${String(error)}`);
-async function makeDriver(): Promise<BtrfsDriver> {
-  const made = await BtrfsDriver.probe({ copier: undefined, sidecar: SIDECAR, onProblem });
+async function makeDriver(): Promise<TreeDriver> {
+  const options = {
+    clock: { nowMs: () => 0, sleep: () => new Promise<void>(() => undefined) },
+    copier: undefined,
+    sidecar: SIDECAR,
+    onProblem,
+  };
+  const made = await BTRFS.load(options);
   if (made === undefined) throw new Error('the tools are there but do not work');
-  return made;
+  return btrfsDriver(made.version, options);
 }
 
 /** A pool in a loop file of its own, with what the driver fills in. */
 async function makePool(name: string, config: Record<string, string> = { size: '256MiB' }): Promise<PoolSpec> {
   const asked: PoolSpec = { name, driver: 'btrfs', config, path: join(incusDir, 'storage-pools', name) };
-  const filled = { ...asked, config: { ...config, ...driver.fillPool(asked) } };
-  return { ...filled, config: await driver.createPool(filled) };
+  const filled = { ...asked, config: { ...config, ...driver.pools.fillConfig(asked) } };
+  return { ...filled, config: await driver.pools.create(filled) };
 }
 
 const c1: VolumeSpec = { type: 'container', diskName: 'c1', config: {} };
 const s: SnapshotRef = { type: 'container', diskName: 'c1', snapshot: 's' };
-const launch = (volume: VolumeSpec): Promise<void> => driver.createVolumeFromImage(pool, volume, image, ignore, never);
+const launch = (volume: VolumeSpec): Promise<void> => driver.images.createVolume(pool, volume, image, ignore, never);
 const inPool = (...path: string[]): string => join(pool.path, ...path);
 const file = (): string => inPool('containers/c1/rootfs/file');
 const read = (path: string): Promise<string> => readFile(path, 'utf8');
@@ -96,7 +104,7 @@ onBtrfs('the btrfs driver', () => {
     pool = await makePool('p1');
   });
   afterEach(async () => {
-    for (const one of [...extraPools.splice(0), pool]) await driver.unmountPool(one);
+    for (const one of [...extraPools.splice(0), pool]) await driver.pools.unmount(one);
     expect([problems, loopDevicesOf(incusDir)]).toEqual([[], []]);
     await rm(incusDir, { recursive: true, force: true });
   });
@@ -108,14 +116,14 @@ onBtrfs('the btrfs driver', () => {
       expect(pool.config).toEqual({ source: join(incusDir, 'disks/p1.img'), size: '256MiB', 'volatile.initial_source': '' });
       expect((await stat(join(incusDir, 'disks/p1.img'))).size).toBe(256 * MIB);
       expect((await lstat(pool.path)).mode & 0o7777).toBe(0o711);
-      const { space, inodes } = await driver.resources(pool);
+      const { space, inodes } = await driver.pools.resources(pool);
       expect([space.total, inodes]).toEqual([256 * MIB, { used: 0, total: 0 }]);
-      await expect(driver.createPool(pool)).rejects.toThrow('already exists');
+      await expect(driver.pools.create(pool)).rejects.toThrow('already exists');
       await launch(c1);
-      await expect(driver.deletePool(pool)).rejects.toThrow('The storage pool is currently in use');
-      await driver.deleteVolume(pool, c1);
-      await driver.deletePool(pool);
-      await driver.deletePool(pool);
+      await expect(driver.pools.delete(pool)).rejects.toThrow('The storage pool is currently in use');
+      await driver.volumes.delete(pool, c1);
+      await driver.pools.delete(pool);
+      await driver.pools.delete(pool);
       expect([await readdir(join(incusDir, 'disks')), await readdir(join(incusDir, 'storage-pools'))]).toEqual([[], []]);
     });
 
@@ -133,7 +141,7 @@ onBtrfs('the btrfs driver', () => {
       const loop = join(incusDir, 'disks/p2.img');
       const half: PoolSpec = { name: 'p2', driver: 'btrfs', config: { source: loop, size: '256MiB' }, path };
       const gone = async (): Promise<void> => {
-        await driver.abandonPool(half);
+        await driver.pools.abandon(half);
         expect([existsSync(path), existsSync(loop), loopDevicesOf(incusDir).length]).toEqual([false, false, 1]);
       };
       await gone();
@@ -142,16 +150,16 @@ onBtrfs('the btrfs driver', () => {
       await writeFile(loop, '');
       await truncate(loop, 256 * MIB);
       await gone();
-      await driver.createPool(half);
-      await driver.unmountPool(half);
+      await driver.pools.create(half);
+      await driver.pools.unmount(half);
       await gone();
-      await driver.createPool(half);
+      await driver.pools.create(half);
       await gone();
-      await driver.createPool(half);
-      await driver.createVolume(half, c1, never);
-      await driver.unmountPool(half);
-      await expect(driver.abandonPool(half)).rejects.toThrow('in use');
-      await driver.deleteVolume(half, c1);
+      await driver.pools.create(half);
+      await driver.volumes.create(half, c1, never);
+      await driver.pools.unmount(half);
+      await expect(driver.pools.abandon(half)).rejects.toThrow('in use');
+      await driver.volumes.delete(half, c1);
       await gone();
     });
 
@@ -160,19 +168,19 @@ onBtrfs('the btrfs driver', () => {
       await driver.settled(pool);
       await driver.stop();
       driver = await makeDriver();
-      await driver.mountPool(pool);
+      await driver.pools.mount(pool);
       await launch({ ...c1, diskName: 'c2' });
-      await driver.unmountPool(pool);
+      await driver.pools.unmount(pool);
       expect([existsSync(inPool('containers')), loopDevicesOf(incusDir)]).toEqual([false, []]);
-      await driver.mountPool(pool);
-      expect(await driver.hasVolume(pool, c1)).toBe(true);
+      await driver.pools.mount(pool);
+      expect(await driver.volumes.exists(pool, c1)).toBe(true);
     });
 
     test('grow, and take over mount options while they are used', async () => {
       const before = pool.config;
       pool = { ...pool, config: { ...before, size: '512MiB', 'btrfs.mount_options': 'noatime,user_subvol_rm_allowed' } };
-      await driver.updatePool(pool, before);
-      expect((await driver.resources(pool)).space.total).toBe(512 * MIB);
+      await driver.pools.update(pool, before);
+      expect((await driver.pools.resources(pool)).space.total).toBe(512 * MIB);
       expect(await readFile('/proc/self/mountinfo', 'utf8')).toMatch(new RegExp(`${pool.path} rw,noatime`));
     });
 
@@ -189,11 +197,11 @@ onBtrfs('the btrfs driver', () => {
         pool = await makePool('p2', { source });
         await launch(c1);
         await makeSubvolume(inPool('containers/c1/rootfs/inner'));
-        await driver.createSnapshot(pool, s, never);
+        await driver.snapshots.create(pool, s, never);
         expect(await isSubvolume(join(source, 'containers-snapshots/c1/s/rootfs/inner'))).toBe(true);
-        await driver.deleteSnapshot(pool, s);
-        await driver.deleteVolume(pool, c1);
-        await driver.deletePool(pool);
+        await driver.snapshots.delete(pool, s);
+        await driver.volumes.delete(pool, c1);
+        await driver.pools.delete(pool);
         pool = outer;
         expect(await readdir(source)).toEqual([]);
       }
@@ -205,11 +213,11 @@ onBtrfs('the btrfs driver', () => {
       const path = inPool('incus/storage-pools/p2');
       await mkdir(inPool('incus/storage-pools'), { recursive: true });
       const inner: PoolSpec = { name: 'p2', driver: 'btrfs', config: { source: path }, path };
-      await driver.createPool(inner);
+      await driver.pools.create(inner);
       expect(await isSubvolume(path)).toBe(true);
-      await driver.createVolume(inner, c1, never);
-      await driver.deleteVolume(inner, c1);
-      await driver.deletePool(inner);
+      await driver.volumes.create(inner, c1, never);
+      await driver.volumes.delete(inner, c1);
+      await driver.pools.delete(inner);
       expect(await readdir(join(outer.path, 'incus/storage-pools'))).toEqual([]);
     });
   });
@@ -221,36 +229,36 @@ onBtrfs('the btrfs driver', () => {
       const unpacked = inPool('images', image.fingerprint);
       expect([await isSubvolume(unpacked), await isReadOnly(unpacked)]).toEqual([true, true]);
       expect([await isSubvolume(inPool('containers/c1')), await isReadOnly(inPool('containers/c1'))]).toEqual([true, false]);
-      await driver.prepareVolume(pool, c1, 1_000_000);
+      await driver.volumes.prepare(pool, c1, 1_000_000);
       const { mode, uid, gid } = await lstat(inPool('containers/c1'));
       expect([mode & 0o7777, uid, gid]).toEqual([0o100, 1_000_000, 0]);
       expect(existsSync(inPool('containers/c1/rootfs/bin/busybox'))).toBe(true);
       await expect(launch(c1)).rejects.toThrow('already exists');
-      await driver.deleteImage(pool, image.fingerprint);
+      await driver.images.delete(pool, image.fingerprint);
       expect(existsSync(unpacked)).toBe(false);
       await launch({ ...c1, diskName: 'c2' });
     });
 
     test('that cannot be finished leave nothing', async () => {
       const failing = (): Promise<void> => Promise.reject(new Error('no such luck'));
-      await expect(driver.createVolume(pool, c1, never, failing)).rejects.toThrow('no such luck');
+      await expect(driver.volumes.create(pool, c1, never, failing)).rejects.toThrow('no such luck');
       expect([await readdir(inPool('containers')), await readdir(inPool('.staging'))]).toEqual([[], []]);
     });
 
     test('hold no more than they may, also restored, and tell how much that is', async () => {
-      expect(await driver.usageBytes(pool, c1).catch(() => 'missing')).toBeUndefined();
-      await driver.createVolume(pool, { ...c1, config: { size: '20MiB' } }, never);
+      expect(await driver.volumes.usageBytes(pool, c1).catch(() => 'missing')).toBeUndefined();
+      await driver.volumes.create(pool, { ...c1, config: { size: '20MiB' } }, never);
       await expect(fill(inPool('containers/c1/rootfs/big'), 40)).rejects.toThrow('Disk quota exceeded');
       await rm(inPool('containers/c1/rootfs/big'));
-      await driver.createSnapshot(pool, s, never);
-      await driver.restoreSnapshot(pool, s, never);
-      await driver.finishRestore(pool, c1);
+      await driver.snapshots.create(pool, s, never);
+      await driver.snapshots.restore(pool, s, never);
+      await driver.volumes.finishRestore(pool, c1);
       await expect(fill(inPool('containers/c1/rootfs/big'), 40)).rejects.toThrow('Disk quota exceeded');
-      await driver.setSize(pool, { ...c1, config: { size: `${100 * MIB}` } });
+      await driver.volumes.setSize(pool, { ...c1, config: { size: `${100 * MIB}` } });
       await fill(inPool('containers/c1/rootfs/big'), 40);
       await btrfs('filesystem', 'sync', pool.path);
-      expect(await driver.usageBytes(pool, c1)).toBeGreaterThan(40 * MIB - 1);
-      await driver.setSize(pool, { ...c1, config: {} });
+      expect(await driver.volumes.usageBytes(pool, c1)).toBeGreaterThan(40 * MIB - 1);
+      await driver.volumes.setSize(pool, { ...c1, config: {} });
       await fill(inPool('containers/c1/rootfs/bigger'), 80);
     });
 
@@ -259,17 +267,17 @@ onBtrfs('the btrfs driver', () => {
       await nest();
       await makeSubvolume(inPool('containers/c1/rootfs/with space'));
       await makeSubvolume(inPool('containers/c1/rootfs/x\nID 5 gen 1 parent 256 top level 5 path ..'));
-      await driver.createVolume(pool, { ...c1, diskName: 'c2' }, never);
-      await driver.deleteVolume(pool, c1);
-      await driver.deleteVolume(pool, c1);
+      await driver.volumes.create(pool, { ...c1, diskName: 'c2' }, never);
+      await driver.volumes.delete(pool, c1);
+      await driver.volumes.delete(pool, c1);
       expect([await readdir(inPool('containers')), await readdir(inPool('.trash'))]).toEqual([['c2'], []]);
     });
 
     test('for custom use keep owner and mode when they are copied', async () => {
       const custom: VolumeSpec = { type: 'custom', diskName: 'default_v', config: { 'initial.uid': '7', 'initial.mode': '750' } };
-      await driver.createVolume(pool, custom, never);
+      await driver.volumes.create(pool, custom, never);
       await chown(inPool('custom/default_v'), 8, 9);
-      await driver.createVolumeFromCopy(pool, { ...custom, diskName: 'default_w' }, { pool, from: custom }, never);
+      await driver.volumes.copy(pool, { ...custom, diskName: 'default_w' }, { pool, from: custom }, never);
       const { mode, uid, gid } = await lstat(inPool('custom/default_w'));
       expect([mode & 0o7777, uid, gid]).toEqual([0o750, 8, 9]);
     });
@@ -282,62 +290,62 @@ onBtrfs('the btrfs driver', () => {
     });
 
     test('are read-only, hold what was, and go without a trace', async () => {
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       await writeFile(file(), 'now');
       expect(await read(inPool('containers-snapshots/c1/s/rootfs/file'))).toBe('then');
       await expect(writeFile(inPool('containers-snapshots/c1/s/rootfs/file'), 'x')).rejects.toThrow('EROFS');
-      await expect(driver.createSnapshot(pool, s, never)).rejects.toThrow('already exists');
-      await driver.renameSnapshot(pool, s, 't');
-      expect(await driver.listSnapshots(pool, c1)).toEqual(['t']);
-      await driver.renameVolume(pool, c1, { ...c1, diskName: 'c2' });
-      await driver.renameVolume(pool, { ...c1, diskName: 'c2' }, c1);
-      await expect(driver.deleteVolume(pool, c1)).rejects.toThrow('Cannot remove a volume that has snapshots');
-      await driver.deleteSnapshot(pool, { ...s, snapshot: 't' });
-      await driver.deleteSnapshot(pool, { ...s, snapshot: 't' });
+      await expect(driver.snapshots.create(pool, s, never)).rejects.toThrow('already exists');
+      await driver.snapshots.rename(pool, s, 't');
+      expect(await driver.snapshots.list(pool, c1)).toEqual(['t']);
+      await driver.volumes.rename(pool, c1, { ...c1, diskName: 'c2' });
+      await driver.volumes.rename(pool, { ...c1, diskName: 'c2' }, c1);
+      await expect(driver.volumes.delete(pool, c1)).rejects.toThrow('Cannot remove a volume that has snapshots');
+      await driver.snapshots.delete(pool, { ...s, snapshot: 't' });
+      await driver.snapshots.delete(pool, { ...s, snapshot: 't' });
       expect(await readdir(inPool('containers-snapshots'))).toEqual([]);
     });
 
     test('and their restore and copies hold nested subvolumes with their property', async () => {
       await nest();
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       expect(await isReadOnly(inPool('containers-snapshots/c1/s'))).toBe(true);
       await expectNested(inPool('containers-snapshots/c1/s/rootfs'));
-      await driver.restoreSnapshot(pool, s, never);
-      await driver.finishRestore(pool, c1);
+      await driver.snapshots.restore(pool, s, never);
+      await driver.volumes.finishRestore(pool, c1);
       await expectNested(inPool('containers/c1/rootfs'));
       const c2 = { ...c1, diskName: 'c2' };
-      await driver.createVolumeFromCopy(pool, c2, { pool, from: s }, never);
+      await driver.volumes.copy(pool, c2, { pool, from: s }, never);
       await expectNested(inPool('containers/c2/rootfs'));
-      await driver.deleteSnapshot(pool, s);
+      await driver.snapshots.delete(pool, s);
       expect([await readdir(inPool('.trash')), await readdir(inPool('.former')), await readdir(inPool('.staging'))]).toEqual([[], [], []]);
     });
 
     test('are restored, and a restore can be taken back, also after a crash between its steps', async () => {
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       await writeFile(file(), 'now');
-      await driver.restoreSnapshot(pool, s, never);
+      await driver.snapshots.restore(pool, s, never);
       expect(await read(file())).toBe('then');
-      await driver.undoRestore(pool, c1);
+      await driver.volumes.undoRestore(pool, c1);
       expect(await read(file())).toBe('now');
       await driver.stop();
       await rename(inPool('containers/c1'), inPool('.former/containers.c1'));
       await makeSubvolume(inPool('.staging/left'));
       await makeSubvolume(inPool('.trash/left'));
       driver = await makeDriver();
-      await driver.mountPool(pool);
+      await driver.pools.mount(pool);
       expect([await read(file()), await readdir(inPool('.staging')), await readdir(inPool('.trash'))]).toEqual(['now', [], []]);
     });
 
     test('of a container that puts links in the way of the copier do not reach what they lead to', async () => {
       // A nested subvolume of that name is listed, but in its place is a link to somebody else's.
-      await driver.createVolume(pool, { ...c1, diskName: 'victim' }, never);
+      await driver.volumes.create(pool, { ...c1, diskName: 'victim' }, never);
       await makeSubvolume(inPool('containers/c1/rootfs/a'));
       await makeSubvolume(inPool('containers/c1/rootfs/a/b'));
-      await driver.createSnapshot(pool, s, never);
-      await driver.deleteSnapshot(pool, s);
+      await driver.snapshots.create(pool, s, never);
+      await driver.snapshots.delete(pool, s);
       await rename(inPool('containers/c1/rootfs/a'), inPool('containers/c1/rootfs/z'));
       await symlink(inPool('containers/victim'), inPool('containers/c1/rootfs/a'));
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       expect((await lstat(inPool('containers-snapshots/c1/s/rootfs/a'))).isSymbolicLink()).toBe(true);
       expect(await readdir(inPool('containers/victim'))).toEqual(['rootfs']);
     });
@@ -348,34 +356,34 @@ onBtrfs('the btrfs driver', () => {
       await launch(c1);
       await writeFile(file(), 'then');
       await nest();
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       const other = await makePool('p2');
       extraPools.push(other);
-      await driver.createVolumeFromCopy(other, c1, { pool, from: c1 }, never);
-      await driver.createSnapshot(other, s, never, { pool, from: s });
+      await driver.volumes.copy(other, c1, { pool, from: c1 }, never);
+      await driver.snapshots.create(other, s, never, { pool, from: s });
       const copied = join(other.path, 'containers/c1/rootfs');
       await expectNested(copied);
       await expectNested(join(other.path, 'containers-snapshots/c1/s/rootfs'));
       expect([await read(join(copied, 'file')), await isReadOnly(join(other.path, 'containers/c1'))]).toEqual(['then', false]);
       expect(await isReadOnly(join(other.path, 'containers-snapshots/c1/s'))).toBe(true);
       for (const one of [pool, other]) expect(await readdir(join(one.path, '.staging'))).toEqual([]);
-      await driver.deleteSnapshot(other, s);
-      await driver.deleteVolume(other, c1);
-      await driver.deletePool(other);
+      await driver.snapshots.delete(other, s);
+      await driver.volumes.delete(other, c1);
+      await driver.pools.delete(other);
     });
 
     test('that do not fit fail in words and leave nothing', async () => {
-      await driver.createVolume(pool, c1, never);
+      await driver.volumes.create(pool, c1, never);
       await exec('dd', ['if=/dev/urandom', `of=${file()}`, 'bs=1M', 'count=120']);
       const other = await makePool('p2', { size: '128MiB' });
       extraPools.push(other);
-      await expect(driver.createVolumeFromCopy(other, c1, { pool, from: c1 }, never)).rejects.toThrow('No space left on device');
+      await expect(driver.volumes.copy(other, c1, { pool, from: c1 }, never)).rejects.toThrow('No space left on device');
       expect([await readdir(join(other.path, 'containers')), await readdir(join(other.path, '.staging'))]).toEqual([[], []]);
       expect(await readdir(inPool('.staging'))).toEqual([]);
     });
 
     test('to and from directories keep content', async () => {
-      const dir = new DirDriver({
+      const dir = dirDriver({
         clock: { nowMs: () => 0, sleep: () => new Promise(() => undefined) },
         copier: undefined,
         sidecar: SIDECAR,
@@ -384,16 +392,16 @@ onBtrfs('the btrfs driver', () => {
       });
       const path = join(incusDir, 'storage-pools/d1');
       const plain: PoolSpec = { name: 'd1', driver: 'dir', config: { source: path }, path };
-      await dir.createPool(plain);
+      await dir.pools.create(plain);
       await launch(c1);
       await writeFile(file(), 'then');
       await makeSubvolume(inPool('containers/c1/rootfs/a'));
       await writeFile(inPool('containers/c1/rootfs/a/file'), 'a');
-      await dir.createVolumeFromCopy(plain, c1, { pool, from: c1 }, never);
+      await dir.volumes.copy(plain, c1, { pool, from: c1 }, never);
       expect(await read(join(path, 'containers/c1/rootfs/a/file'))).toBe('a');
       const c2 = { ...c1, diskName: 'c2' };
-      await driver.createVolumeFromCopy(pool, c2, { pool: plain, from: c1 }, never);
-      await driver.createSnapshot(pool, { ...s, diskName: 'c2' }, never, { pool: plain, from: c1 });
+      await driver.volumes.copy(pool, c2, { pool: plain, from: c1 }, never);
+      await driver.snapshots.create(pool, { ...s, diskName: 'c2' }, never, { pool: plain, from: c1 });
       expect(await read(inPool('containers/c2/rootfs/file'))).toBe('then');
       expect([await isSubvolume(inPool('containers/c2')), await isReadOnly(inPool('containers-snapshots/c2/s'))]).toEqual([true, true]);
       await dir.stop();
@@ -403,16 +411,16 @@ onBtrfs('the btrfs driver', () => {
   describe('streams', () => {
     const send = async (folder: string): Promise<void> => {
       await mkdir(folder);
-      await driver.sendVolume(pool, c1, { snapshots: ['s'], extraFiles: { 'backup.yaml': 'x' }, folder, signal: never });
+      await driver.backups!.send(pool, c1, { snapshots: ['s'], extraFiles: { 'backup.yaml': 'x' }, folder, signal: never });
     };
     const receive = (target: PoolSpec, folder: string): Promise<void> =>
-      driver.receiveVolume(target, c1, { snapshots: ['s'], folder, signal: never });
+      driver.backups!.receive(target, c1, { snapshots: ['s'], folder, signal: never });
 
     beforeEach(async () => {
       await launch(c1);
       await writeFile(file(), 'then');
       await nest();
-      await driver.createSnapshot(pool, s, never);
+      await driver.snapshots.create(pool, s, never);
       await writeFile(file(), 'now');
     });
 
@@ -471,16 +479,16 @@ onBtrfs('the btrfs driver', () => {
       const made = await makePool(`whole-${process.pid}`, { source: join(work, 'disk-link') });
       expect(made.config['source']).toMatch(/^[0-9a-f-]{36}$/);
       await writeFile(join(made.path, 'mark'), 'mine');
-      await driver.unmountPool(made);
+      await driver.pools.unmount(made);
       await exec('losetup', ['--detach', device]);
       // Another disk gets the name that was free.
       devices.splice(0, 1, await attach('stranger'), await attach('disk'));
       // By its number, and by the name that older daemons remember.
       for (const source of [made.config['source'] ?? '', device]) {
         const known = { ...made, config: { ...made.config, source } };
-        await driver.mountPool(known);
+        await driver.pools.mount(known);
         expect(await read(join(made.path, 'mark'))).toBe('mine');
-        await driver.unmountPool(known);
+        await driver.pools.unmount(known);
       }
     } finally {
       for (const device of devices) await exec('losetup', ['--detach', device]);
@@ -488,9 +496,9 @@ onBtrfs('the btrfs driver', () => {
   });
 
   test('a pool whose file is smaller than its file system is unavailable, not damaged', async () => {
-    await driver.unmountPool(pool);
+    await driver.pools.unmount(pool);
     await truncate(join(incusDir, 'disks/p1.img'), 16 * MIB);
-    await expect(driver.mountPool(pool)).rejects.toThrow('mount');
+    await expect(driver.pools.mount(pool)).rejects.toThrow('mount');
     await truncate(join(incusDir, 'disks/p1.img'), 256 * MIB);
   });
 });

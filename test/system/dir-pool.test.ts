@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Clock } from '@incus/base/clock.js';
-import { DirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
-import type { ImageFiles, PoolSpec, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import { dirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
+import type { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
+import type { PoolSpec, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 
 const SIDECAR = join(import.meta.dirname, '../../.build/native/incus-sidecar');
@@ -40,11 +42,11 @@ let image: ImageFiles;
 let incusDir: string;
 let pool: PoolSpec;
 let clock: StoppedClock;
-let driver: DirDriver;
+let driver: TreeDriver;
 const problems: string[] = [];
 
-const makeDriver = (spares = 0): DirDriver =>
-  new DirDriver({
+const makeDriver = (spares = 0): TreeDriver =>
+  dirDriver({
     clock,
     copier: undefined,
     sidecar: SIDECAR,
@@ -53,7 +55,7 @@ const makeDriver = (spares = 0): DirDriver =>
   });
 const container = (diskName: string): VolumeSpec => ({ type: 'container', diskName, config: {} });
 const launch = (name: string, signal: AbortSignal = never): Promise<void> =>
-  driver.createVolumeFromImage(pool, container(name), image, ignore, signal);
+  driver.images.createVolume(pool, container(name), image, ignore, signal);
 const modeOf = async (path: string): Promise<number> => (await lstat(path)).mode & 0o7777;
 
 beforeAll(async () => {
@@ -79,8 +81,8 @@ afterEach(async () => {
 
 describe('pools', () => {
   test('are laid out like the stock ones and leave nothing', async () => {
-    expect(driver.fillPool({ ...pool, config: {} })).toEqual({ source: pool.path });
-    await driver.createPool(pool);
+    expect(driver.pools.fillConfig({ ...pool, config: {} })).toEqual({ source: pool.path });
+    await driver.pools.create(pool);
     // As the stock daemon makes them, but for `custom`.
     const folders = {
       buckets: 0o711,
@@ -95,21 +97,21 @@ describe('pools', () => {
     expect((await readdir(pool.path)).filter((name) => !name.startsWith('.')).sort()).toEqual(Object.keys(folders));
     for (const [folder, mode] of Object.entries(folders)) expect([folder, await modeOf(join(pool.path, folder))]).toEqual([folder, mode]);
     expect(await modeOf(pool.path)).toBe(0o711);
-    const { space, inodes } = await driver.resources(pool);
+    const { space, inodes } = await driver.pools.resources(pool);
     expect(space.total).toBeGreaterThan(space.used);
     expect(inodes.total).toBeGreaterThan(0);
-    await expect(driver.createPool(pool)).rejects.toThrow('already exists');
-    await driver.deletePool(pool);
-    await driver.deletePool(pool);
+    await expect(driver.pools.create(pool)).rejects.toThrow('already exists');
+    await driver.pools.delete(pool);
+    await driver.pools.delete(pool);
     expect(await readdir(join(incusDir, 'storage-pools'))).toEqual([]);
   });
 
   test('in use are not deleted; images alone are no use', async () => {
-    await driver.createPool(pool);
+    await driver.pools.create(pool);
     await launch('c1');
-    await expect(driver.deletePool(pool)).rejects.toThrow('The storage pool is currently in use');
-    await driver.deleteVolume(pool, container('c1'));
-    await driver.deletePool(pool);
+    await expect(driver.pools.delete(pool)).rejects.toThrow('The storage pool is currently in use');
+    await driver.volumes.delete(pool, container('c1'));
+    await driver.pools.delete(pool);
     expect(await readdir(join(incusDir, 'storage-pools'))).toEqual([]);
   });
 
@@ -119,18 +121,18 @@ describe('pools', () => {
     const elsewhere = { ...pool, config: { source } };
     const mounts = async (): Promise<number> => (await readFile('/proc/self/mountinfo', 'utf8')).split(pool.path).length - 1;
     try {
-      await driver.createPool(elsewhere);
-      await driver.mountPool(elsewhere);
+      await driver.pools.create(elsewhere);
+      await driver.pools.mount(elsewhere);
       expect(await mounts()).toBe(1);
       expect(await readdir(join(source, 'containers'))).toEqual([]);
       await driver.stop();
       driver = makeDriver();
-      await driver.mountPool(elsewhere);
+      await driver.pools.mount(elsewhere);
       expect(await mounts()).toBe(1);
-      await driver.unmountPool(elsewhere);
-      await driver.unmountPool(elsewhere);
+      await driver.pools.unmount(elsewhere);
+      await driver.pools.unmount(elsewhere);
       expect(await mounts()).toBe(0);
-      await driver.deletePool(elsewhere);
+      await driver.pools.delete(elsewhere);
       expect(await mounts()).toBe(0);
       expect(await readdir(source)).toEqual([]);
     } finally {
@@ -140,7 +142,7 @@ describe('pools', () => {
   });
 
   test('refuse sources that are missing, full or inside', async () => {
-    const create = (source: string): Promise<unknown> => driver.createPool({ ...pool, config: { source } });
+    const create = (source: string): Promise<unknown> => driver.pools.create({ ...pool, config: { source } });
     await expect(create(join(work, 'missing'))).rejects.toThrow("doesn't exist");
     await expect(create(incusDir)).rejects.toThrow('is within the Incus directory');
     await expect(create('/usr')).rejects.toThrow("isn't empty");
@@ -149,7 +151,7 @@ describe('pools', () => {
 });
 
 describe('volumes', () => {
-  beforeEach(() => driver.createPool(pool));
+  beforeEach(() => driver.pools.create(pool));
 
   test('from an image: unpacked once, whoever asks', async () => {
     await Promise.all([launch('c1'), launch('c2'), launch('c3')]);
@@ -157,57 +159,57 @@ describe('volumes', () => {
     expect(await readdir(join(pool.path, 'images'))).toEqual([image.fingerprint]);
     expect(await readdir(join(pool.path, '.staging'))).toEqual([]);
     for (const name of ['c1', 'c2', 'c3']) {
-      const path = driver.volumePath(pool, container(name));
+      const path = driver.volumes.path(pool, container(name));
       expect((await readdir(path)).sort()).toEqual(['metadata.yaml', 'rootfs', 'templates']);
       expect(await modeOf(path)).toBe(0o100);
     }
     expect(await modeOf(join(pool.path, 'images', image.fingerprint))).toBe(0o100);
     await expect(launch('c1')).rejects.toThrow('already exists');
-    await writeFile(join(driver.volumePath(pool, container('c1')), 'rootfs/etc/inittab'), 'changed');
+    await writeFile(join(driver.volumes.path(pool, container('c1')), 'rootfs/etc/inittab'), 'changed');
     await launch('c4');
-    expect(await readFile(join(driver.volumePath(pool, container('c4')), 'rootfs/etc/inittab'), 'utf8')).toBe('\n');
+    expect(await readFile(join(driver.volumes.path(pool, container('c4')), 'rootfs/etc/inittab'), 'utf8')).toBe('\n');
   });
 
   test('belong to the root of their container', async () => {
     await launch('c1');
-    const path = driver.volumePath(pool, container('c1'));
-    await driver.prepareVolume(pool, container('c1'), 1_000_000);
+    const path = driver.volumes.path(pool, container('c1'));
+    await driver.volumes.prepare(pool, container('c1'), 1_000_000);
     expect(await stat(path)).toMatchObject({ uid: 1_000_000, gid: 0 });
     expect(await modeOf(path)).toBe(0o100);
-    await driver.prepareVolume(pool, container('c1'), 0);
+    await driver.volumes.prepare(pool, container('c1'), 0);
     expect(await stat(path)).toMatchObject({ uid: 0, gid: 0 });
   });
 
   test('empty: with a root file system for containers, with owner and mode for custom ones', async () => {
-    await driver.createVolume(pool, container('c1'), never);
-    expect(await readdir(driver.volumePath(pool, container('c1')))).toEqual(['rootfs']);
-    expect(await modeOf(join(driver.volumePath(pool, container('c1')), 'rootfs'))).toBe(0o755);
+    await driver.volumes.create(pool, container('c1'), never);
+    expect(await readdir(driver.volumes.path(pool, container('c1')))).toEqual(['rootfs']);
+    expect(await modeOf(join(driver.volumes.path(pool, container('c1')), 'rootfs'))).toBe(0o755);
     const custom: VolumeSpec = {
       type: 'custom',
       diskName: 'default_v1',
       config: { 'initial.uid': '5', 'initial.gid': '6', 'initial.mode': '0750' },
     };
-    await driver.createVolume(pool, custom, never);
-    expect(await stat(driver.volumePath(pool, custom))).toMatchObject({ uid: 5, gid: 6 });
-    expect(await modeOf(driver.volumePath(pool, custom))).toBe(0o750);
-    await driver.createVolume(pool, { type: 'custom', diskName: 'default_v2', config: {} }, never);
+    await driver.volumes.create(pool, custom, never);
+    expect(await stat(driver.volumes.path(pool, custom))).toMatchObject({ uid: 5, gid: 6 });
+    expect(await modeOf(driver.volumes.path(pool, custom))).toBe(0o750);
+    await driver.volumes.create(pool, { type: 'custom', diskName: 'default_v2', config: {} }, never);
     expect(await modeOf(join(pool.path, 'custom/default_v2'))).toBe(0o711);
-    expect(await driver.usageBytes(pool, custom)).toBeUndefined();
+    expect(await driver.volumes.usageBytes(pool, custom)).toBeUndefined();
   });
 
   test('are renamed and deleted, whatever is in them', async () => {
     await launch('c1');
-    await driver.renameVolume(pool, container('c1'), container('c2'));
-    expect(await driver.hasVolume(pool, container('c1'))).toBe(false);
-    expect(await driver.hasVolume(pool, container('c2'))).toBe(true);
-    const stubborn = join(driver.volumePath(pool, container('c2')), 'rootfs/etc/inittab');
+    await driver.volumes.rename(pool, container('c1'), container('c2'));
+    expect(await driver.volumes.exists(pool, container('c1'))).toBe(false);
+    expect(await driver.volumes.exists(pool, container('c2'))).toBe(true);
+    const stubborn = join(driver.volumes.path(pool, container('c2')), 'rootfs/etc/inittab');
     await exec('chattr', ['+i', stubborn]);
     await mkdir(join(pool.path, 'containers-snapshots/c2/snap0'), { recursive: true });
-    await expect(driver.deleteVolume(pool, container('c2'))).rejects.toThrow('Cannot remove a volume that has snapshots');
+    await expect(driver.volumes.delete(pool, container('c2'))).rejects.toThrow('Cannot remove a volume that has snapshots');
     await rm(join(pool.path, 'containers-snapshots/c2/snap0'), { recursive: true });
-    await driver.deleteVolume(pool, container('c2'));
-    expect(await driver.hasVolume(pool, container('c2'))).toBe(false);
-    await driver.deleteVolume(pool, container('c2'));
+    await driver.volumes.delete(pool, container('c2'));
+    expect(await driver.volumes.exists(pool, container('c2'))).toBe(false);
+    await driver.volumes.delete(pool, container('c2'));
     await driver.settled(pool);
     expect(await readdir(join(pool.path, '.trash'))).toEqual([]);
     expect(await readdir(join(pool.path, 'containers-snapshots'))).toEqual([]);
@@ -215,17 +217,17 @@ describe('volumes', () => {
 
   test('deleting is refused while a file system is mounted inside', async () => {
     await launch('c1');
-    const inside = join(driver.volumePath(pool, container('c1')), 'rootfs/mnt');
+    const inside = join(driver.volumes.path(pool, container('c1')), 'rootfs/mnt');
     const outside = join(incusDir, 'outside');
     await mkdir(outside);
     await writeFile(join(outside, 'precious'), '');
     await exec('mount', ['--bind', outside, inside]);
     try {
-      await expect(driver.deleteVolume(pool, container('c1'))).rejects.toThrow(`run "umount ${inside}"`);
+      await expect(driver.volumes.delete(pool, container('c1'))).rejects.toThrow(`run "umount ${inside}"`);
     } finally {
       await exec('umount', [inside]);
     }
-    await driver.deleteVolume(pool, container('c1'));
+    await driver.volumes.delete(pool, container('c1'));
     await driver.settled(pool);
     expect(await readdir(join(pool.path, '.trash'))).toEqual([]);
     expect(await readdir(outside)).toEqual(['precious']);
@@ -233,16 +235,16 @@ describe('volumes', () => {
 
   test('with names that are paths are never touched', () => {
     for (const name of ['', '.', '..', 'a/b', 'a\0'])
-      expect(() => driver.volumePath(pool, container(name))).toThrow('unusable volume name');
+      expect(() => driver.volumes.path(pool, container(name))).toThrow('unusable volume name');
   });
 });
 
 describe('nothing half-made stays', () => {
-  beforeEach(() => driver.createPool(pool));
+  beforeEach(() => driver.pools.create(pool));
 
   test('after an abort', async () => {
     const abort = new AbortController();
-    const launching = driver.createVolumeFromImage(pool, container('c1'), image, () => abort.abort(new Error('enough')), abort.signal);
+    const launching = driver.images.createVolume(pool, container('c1'), image, () => abort.abort(new Error('enough')), abort.signal);
     await expect(launching).rejects.toThrow('enough');
     await driver.settled(pool);
     expect(await readdir(join(pool.path, '.staging'))).toEqual([]);
@@ -254,7 +256,7 @@ describe('nothing half-made stays', () => {
   test('after a bad image', async () => {
     const bad = join(incusDir, 'bad.tar');
     await writeFile(bad, (await readFile(image.metadataPath)).subarray(0, 100_000));
-    const launching = driver.createVolumeFromImage(pool, container('c1'), { ...image, metadataPath: bad }, ignore, never);
+    const launching = driver.images.createVolume(pool, container('c1'), { ...image, metadataPath: bad }, ignore, never);
     const message = 'The image is damaged: it ends early. Delete it and import it again';
     await expect(launching).rejects.toMatchObject({ kind: 'invalid', message });
     await driver.settled(pool);
@@ -270,13 +272,13 @@ describe('nothing half-made stays', () => {
     await mkdir(join(pool.path, '.trash/5678/rootfs'), { recursive: true });
     await mkdir(join(pool.path, 'images', `${image.fingerprint}.half-made`));
     driver = makeDriver();
-    await driver.mountPool(pool);
+    await driver.pools.mount(pool);
     await driver.settled(pool);
     expect(await readdir(join(pool.path, '.staging'))).toEqual([]);
     expect(await readdir(join(pool.path, '.trash'))).toEqual([]);
     // The finished image is still there and used: no need to read the file again.
     expect(await readdir(join(pool.path, 'images'))).toEqual([image.fingerprint]);
-    await driver.createVolumeFromImage(pool, container('c2'), { ...image, metadataPath: '/nowhere' }, ignore, never);
+    await driver.images.createVolume(pool, container('c2'), { ...image, metadataPath: '/nowhere' }, ignore, never);
   });
 
   test('when the disk is full', async () => {
@@ -285,12 +287,12 @@ describe('nothing half-made stays', () => {
     await exec('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'incus-ts-small', small]);
     const tiny: PoolSpec = { name: 'tiny', driver: 'dir', config: { source: small }, path: join(incusDir, 'storage-pools/tiny') };
     try {
-      await driver.createPool(tiny);
-      const launching = driver.createVolumeFromImage(tiny, container('c1'), image, ignore, never);
+      await driver.pools.create(tiny);
+      const launching = driver.images.createVolume(tiny, container('c1'), image, ignore, never);
       await expect(launching).rejects.toThrow('run out of disk space');
       await driver.settled(tiny);
       expect(await readdir(join(tiny.path, '.staging'))).toEqual([]);
-      await driver.deletePool(tiny);
+      await driver.pools.delete(tiny);
     } finally {
       await exec('umount', ['-l', small]);
     }
@@ -309,28 +311,28 @@ test('a directory that members share has the volumes of all, and goes with the l
     }),
   ) as [PoolSpec, PoolSpec];
   const other = makeDriver();
-  await driver.createPool(one);
-  await other.createPool(two);
-  await driver.createVolumeFromImage(one, container('c1'), image, ignore, never);
+  await driver.pools.create(one);
+  await other.pools.create(two);
+  await driver.images.createVolume(one, container('c1'), image, ignore, never);
   await mkdir(join(source, '.members/1/.staging/under-way'));
   // A start of one daemon clears away what it left itself.
-  await other.unmountPool(two);
-  await other.mountPool(two);
+  await other.pools.unmount(two);
+  await other.pools.mount(two);
   expect(await readdir(join(source, '.members/1/.staging'))).toContain('under-way');
-  expect(await other.hasVolume(two, container('c1'))).toBe(true);
+  expect(await other.volumes.exists(two, container('c1'))).toBe(true);
 
-  await driver.deletePool(one);
+  await driver.pools.delete(one);
   expect(await readdir(join(two.path, 'containers'))).toEqual(['c1']);
-  await expect(other.deletePool(two)).rejects.toThrow('in use');
-  await other.deleteVolume(two, container('c1'));
-  await other.deletePool(two);
+  await expect(other.pools.delete(two)).rejects.toThrow('in use');
+  await other.volumes.delete(two, container('c1'));
+  await other.pools.delete(two);
   expect(await readdir(source)).toEqual([]);
 });
 
 describe('spare clones', () => {
   beforeEach(async () => {
     driver = makeDriver(1);
-    await driver.createPool(pool);
+    await driver.pools.create(pool);
   });
   const spares = async (): Promise<string[]> => (await readdir(join(pool.path, '.staging'))).filter((name) => name.startsWith('spare-'));
   const quiet = async (): Promise<void> => {
@@ -349,28 +351,28 @@ describe('spare clones', () => {
     const [spare] = await spares();
     const inode = (await stat(join(pool.path, '.staging', spare ?? ''))).ino;
     await launch('c2');
-    const path = driver.volumePath(pool, container('c2'));
+    const path = driver.volumes.path(pool, container('c2'));
     expect((await stat(path)).ino).toBe(inode);
     expect(await modeOf(path)).toBe(0o100);
     expect((await readdir(join(path, 'rootfs/bin'))).length).toBeGreaterThan(10);
     expect(await spares()).toEqual([]);
     await launch('c3');
-    expect((await stat(driver.volumePath(pool, container('c3')))).ino).not.toBe(inode);
+    expect((await stat(driver.volumes.path(pool, container('c3')))).ino).not.toBe(inode);
   });
 
   test('go with their image, with the pool and with the daemon', async () => {
     await launch('c1');
     await quiet();
     expect(await spares()).toHaveLength(1);
-    await driver.deleteImage(pool, image.fingerprint);
+    await driver.images.delete(pool, image.fingerprint);
     expect(await spares()).toEqual([]);
     await launch('c2');
     await quiet();
     expect(await spares()).toHaveLength(1);
     await driver.stop();
     expect(await spares()).toEqual([]);
-    for (const name of ['c1', 'c2']) await driver.deleteVolume(pool, container(name));
-    await driver.deletePool(pool);
+    for (const name of ['c1', 'c2']) await driver.volumes.delete(pool, container(name));
+    await driver.pools.delete(pool);
     expect(await readdir(join(incusDir, 'storage-pools'))).toEqual([]);
   });
 });

@@ -22,11 +22,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { unpackImage } from '@incus/drivers/image/archive.js';
-import { readImageMetadata } from '@incus/drivers/image/image-metadata.js';
-import type { TarEntry } from '@incus/drivers/image/tar-format.js';
-import { TarReader } from '@incus/drivers/image/tar-reader.js';
-import { TreeCopier } from '@incus/drivers/storage/tree-copy.js';
+import { unpackImage } from '@incus/drivers/image/packing/image-unpack.js';
+import { readImageMetadata } from '@incus/drivers/image/packing/image-metadata.js';
+import type { TarEntry } from '@incus/drivers/image/archive/tar-format.js';
+import { TarReader } from '@incus/drivers/image/archive/tar-reader.js';
+import { TreeCopier } from '@incus/drivers/storage/trees/tree-copy.js';
 import { archive, METADATA_YAML, type HandMadeEntry } from '../fixtures/images/hand-made-tar.js';
 import { busyboxImage, type Compression } from '../fixtures/images/images.js';
 

@@ -173,7 +173,7 @@ async function start(dir?: string): Promise<void> {
   slice = await DaemonSlice.start(dir);
   steps = new Steps();
   steps.watch('database', slice.store, ['transaction']);
-  steps.watch('pool', slice.pools);
+  for (const contract of ['pools', 'volumes', 'snapshots', 'images', 'transfers'] as const) steps.watch(contract, slice.pools[contract]);
   steps.watch('network', slice.get<NetworkDrivers>(NetworkDriversOf.token as never).get('bridge') ?? {});
   steps.watch('instance', slice.get<InstanceDrivers>(InstanceDriversOf.token as never).get('container') ?? {});
 }

@@ -7,7 +7,7 @@ import { type FenceRecord, findFence, findLeaseMs, putFence, takeInstance } from
 import { findNode, findNodeById, type NodeRecord, setNodeState } from '@incus/db/repositories/nodes.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { InstancePlan } from '@incus/scheduler/evacuation.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { everyRound } from '../member/rounds.js';
@@ -156,7 +156,7 @@ export class HealingService {
 function sharedInstances(view: View, node: NodeRecord): ReadonlySet<number> {
   const pools = new Set(
     listStoragePools(view, node.id)
-      .filter((pool) => isSharedPool(pool.config))
+      .filter(isSharedPool)
       .map((pool) => pool.name),
   );
   const instances = pools.size === 0 ? [] : listInstancesOfMember(view, node.id);

@@ -80,7 +80,7 @@ export class SharedInstances {
     const spec = this.specs.known(instance);
     // A daemon that was away when the instance left knows nothing of it.
     if ((await driver.recover(spec)) !== undefined) await driver.kill(spec);
-    this.volumes.unlink(this.specs.volumeOf(instance));
+    await this.volumes.release(this.specs.volumeOf(instance));
   }
 }
 

@@ -8,7 +8,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { imageFingerprintsOnMember, membersOfImage, noteImageMember } from '@incus/db/repositories/images.repository.js';
 import { findNode } from '@incus/db/repositories/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
-import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { internalRequest } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { Log } from '../log.js';

@@ -7,8 +7,8 @@ import { imageBudgetOf } from '@incus/db/repositories/project-contents.repositor
 import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images-aliases.repository.js';
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import { detectPacking } from '@incus/drivers/image/compression.js';
-import { checkImageDisks } from '@incus/drivers/image/image-disks.js';
+import { detectPacking } from '@incus/drivers/image/archive/compression.js';
+import { checkImageDisks } from '@incus/drivers/image/foreign/image-disks.js';
 import type { Operation } from '../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';

@@ -1,5 +1,5 @@
 import type { InstanceSource } from '@incus/api/instances/instance.js';
-import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { port } from '../port.js';

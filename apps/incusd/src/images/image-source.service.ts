@@ -12,7 +12,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { demandUse } from '../access/referenced-objects.js';
 import { StoreOf } from '../store.port.js';
-import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { ImageFetcher } from './image-fetcher.js';
 import { ImageFileStore } from './image-files.js';

@@ -6,7 +6,7 @@ import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ReceivedImage, receiveImage } from '@incus/drivers/image/image-upload.js';
+import { type ReceivedImage, receiveImage } from '@incus/drivers/image/packing/image-upload.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';

@@ -1,8 +1,8 @@
 import { invalid } from '@incus/base/fault.js';
 import { architectureId } from '@incus/api/values/architecture.js';
 import { convertForeign, type ForeignOptions } from '@incus/drivers/image/foreign/foreign-image.js';
-import { type ImageContent, readImageMetadata } from '@incus/drivers/image/image-metadata.js';
-import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';
+import { type ImageContent, readImageMetadata } from '@incus/drivers/image/packing/image-metadata.js';
+import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
 import type { Operation } from '../operations/operation.js';
 import { stepProgress } from '../operations/step-progress.js';
 import type { IncomingImage } from './image-intake.js';

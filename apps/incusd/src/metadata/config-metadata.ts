@@ -14,11 +14,10 @@ import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/a
 import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server/server-config-texts.js';
 import { anything, type Check, isSize } from '@incus/api/values/value-checks.js';
 import { networkTypes } from '@incus/drivers/network/registry.js';
-import { BTRFS_POOL_RULES } from '@incus/drivers/storage/btrfs/btrfs-back-end.js';
-import { LVM_POOL_RULES, LVM_VOLUME_RULES } from '@incus/drivers/storage/lvm/lvm-back-end.js';
-import { CUSTOM_VOLUME_RULES, DIR_POOL_RULES, POOL_RULES, presets } from '@incus/drivers/storage/volume-config.js';
-import { POOL_TEXTS, VOLUME_TEXTS } from '@incus/drivers/storage/volume-texts.js';
-import { ZFS_POOL_RULES, ZFS_VOLUME_RULES } from '@incus/drivers/storage/zfs/zfs-back-end.js';
+import { CUSTOM_VOLUME_RULES, POOL_RULES, presets } from '@incus/drivers/storage/config/volume-config.js';
+import { POOL_TEXTS, VOLUME_TEXTS } from '@incus/drivers/storage/config/volume-texts.js';
+import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { MEMBER_CONFIG_CHECKS, MEMBER_CONFIG_TEXTS } from '../cluster/members/member-config.js';
 import { isSupportedKey, SUPPORTED_DEVICES, UNSUPPORTED_OPTIONS } from '../instances/admission/config-checks.js';
 import { ZONE_CHECKS, ZONE_PEER_CHECKS, ZONE_TEXTS } from '../networks/zones/zone-checks.js';
@@ -53,14 +52,7 @@ export function configurationMetadata(): MetadataConfiguration {
       described({ ...PROJECT_CONFIG_CHECKS, 'limits.disk.pool.*': isSize, ...USER_CHECKS }, { ...PROJECT_TEXTS, ...USER_KEYS }),
     ),
     server: grouped(serverGroup, server()),
-    storage_btrfs: pool(BTRFS_POOL_RULES),
-    storage_dir: pool(DIR_POOL_RULES, { 'source.wipe': undefined }),
-    storage_lvm: pool({ ...LVM_POOL_RULES, ...presets(LVM_VOLUME_RULES) }),
-    storage_volume_btrfs: volume(),
-    storage_volume_dir: volume(),
-    storage_volume_lvm: volume(LVM_VOLUME_RULES),
-    storage_volume_zfs: volume(ZFS_VOLUME_RULES),
-    storage_zfs: pool({ ...ZFS_POOL_RULES, ...presets(ZFS_VOLUME_RULES) }),
+    ...storage(),
   };
   return { configs };
 }
@@ -205,16 +197,26 @@ function zone(): Described {
 const PROJECT_GROUPS = new Set(['features', 'limits', 'restricted']);
 const projectGroup = (name: string): string => (PROJECT_GROUPS.has(firstPart(name)) ? firstPart(name) : 'specific');
 
-/** @param driverTexts Of keys that are other for this driver. */
-function pool(driverRules: Checks, driverTexts: KeyTexts = {}): MetadataConfig[string] {
-  const presets = Object.keys(VOLUME_TEXTS).map((name): [string, KeyTexts[string]] => [
-    `volume.${name}`,
-    VOLUME_TEXTS[name] === undefined ? undefined : [`\`${name}\` for volumes without a value of their own.`],
+function storage(): MetadataConfig {
+  const entities = [...STORAGE_DRIVERS].flatMap(([name, definition]) => [
+    [`storage_${name}`, pool(definition)] as const,
+    [`storage_volume_${name}`, volume(definition)] as const,
   ]);
-  const texts = { ...POOL_TEXTS, ...driverTexts, ...Object.fromEntries(presets), ...USER_KEYS };
-  return grouped(() => 'common', described({ ...POOL_RULES, ...driverRules, ...USER_CHECKS }, texts));
+  return Object.fromEntries(entities.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** @param driverRules Of the keys that only volumes of one driver have. */
-const volume = (driverRules: Checks = {}): MetadataConfig[string] =>
-  grouped(() => 'common', described({ ...CUSTOM_VOLUME_RULES, ...driverRules, ...USER_CHECKS }, { ...VOLUME_TEXTS, ...USER_KEYS }));
+function pool({ poolKeys, volumeKeys }: StorageDriverDefinition): MetadataConfig[string] {
+  const presetTexts = Object.entries({ ...VOLUME_TEXTS, ...volumeKeys.texts }).map(([name, text]): [string, KeyTexts[string]] => [
+    `volume.${name}`,
+    text === undefined ? undefined : [`\`${name}\` for volumes without a value of their own.`],
+  ]);
+  const texts = { ...POOL_TEXTS, ...poolKeys.texts, ...Object.fromEntries(presetTexts), ...USER_KEYS };
+  return grouped(() => 'common', described({ ...POOL_RULES, ...poolKeys.rules, ...presets(volumeKeys.rules), ...USER_CHECKS }, texts));
+}
+
+function volume({ volumeKeys: { rules, texts } }: StorageDriverDefinition): MetadataConfig[string] {
+  return grouped(
+    () => 'common',
+    described({ ...CUSTOM_VOLUME_RULES, ...rules, ...USER_CHECKS }, { ...VOLUME_TEXTS, ...texts, ...USER_KEYS }),
+  );
+}

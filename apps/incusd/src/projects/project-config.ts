@@ -15,7 +15,7 @@ import {
   optional,
 } from '@incus/api/values/value-checks.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
-import { compressionError } from '@incus/drivers/image/image-pack.js';
+import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { isMacPattern } from '@incus/api/values/mac-pattern.js';
 
 interface FeatureRules {

@@ -22,7 +22,7 @@ import { isSecretServerKey, type ServerConfigKeyName } from '@incus/api/server/s
 import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import { checkLoggingTargets } from '@incus/api/server/logging-checks.js';
 import type { Store } from '@incus/db/store/store.js';
-import { compressionError } from '@incus/drivers/image/image-pack.js';
+import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import { Settings } from '../config/settings.js';
 import { may } from '../access/authorizer.js';

@@ -52,7 +52,7 @@ export class ClusteredPools {
     if (Object.keys(post.x_member_config ?? {}).length > 0) throw invalid('x_member_config cannot be used with target');
     for (const key of Object.keys(post.config))
       if (!MEMBER_POOL_KEYS.has(key)) throw new Fault('internal', `Config key ${quote(key)} may not be used as member-specific key`);
-    (await this.drivers.require(post.driver)).validatePool(post.config);
+    (await this.drivers.require(post.driver)).pools.validate(post.config);
     await this.store.transaction(async (tx) => {
       if (defineStoragePool(tx, getNode(tx, target), post)) tx.emit(event);
     });
@@ -63,7 +63,7 @@ export class ClusteredPools {
     for (const key of Object.keys(post.config))
       if (MEMBER_POOL_KEYS.has(key)) throw new Fault('internal', `Config key ${quote(key)} is cluster member specific`);
     const driver = await this.drivers.require(post.driver);
-    for (const config of [{}, ...Object.values(post.x_member_config ?? {})]) driver.validatePool({ ...post.config, ...config });
+    for (const config of [{}, ...Object.values(post.x_member_config ?? {})]) driver.pools.validate({ ...post.config, ...config });
     const { id, isNew } = await this.store.transaction((tx) => this.want(tx, post));
     try {
       // This member's part first: what fails here leaves the others as they are.

@@ -12,7 +12,7 @@ import {
   type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
-import type { VolumeRef } from '@incus/drivers/storage/driver.js';
+import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../access/caller.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
@@ -51,8 +51,8 @@ export function requestedContent(post: StorageVolumesPost): VolumeContentType {
 
 /** Safe to repeat. */
 export async function removeWithSnapshots({ driver, spec }: UsablePool, volume: VolumeRef): Promise<void> {
-  for (const snapshot of await driver.listSnapshots(spec, volume)) await driver.deleteSnapshot(spec, { ...volume, snapshot });
-  await driver.deleteVolume(spec, volume);
+  for (const snapshot of await driver.snapshots.list(spec, volume)) await driver.snapshots.delete(spec, { ...volume, snapshot });
+  await driver.volumes.delete(spec, volume);
 }
 
 /** The contract names volumes in events as they are called on disk. */

@@ -11,7 +11,7 @@ import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snaps
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { run } from '@incus/drivers/host/process.js';
-import { TreeCopier } from '@incus/drivers/storage/tree-copy.js';
+import { TreeCopier } from '@incus/drivers/storage/trees/tree-copy.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { Log } from '../log.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';
@@ -226,7 +226,7 @@ export class DaemonStorageService {
   private pathOf(target: string): string {
     const { pool, name } = split(target);
     const { driver, spec } = this.mounts.usable(pool);
-    return driver.volumePath(spec, refOf({ project: DEFAULT_PROJECT, type: 'custom', name }));
+    return driver.volumes.path(spec, refOf({ project: DEFAULT_PROJECT, type: 'custom', name }));
   }
 }
 

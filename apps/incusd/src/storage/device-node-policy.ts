@@ -1,7 +1,7 @@
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { effectiveProject, findProject, listProjects } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { RemovedNodes, VolumeRef } from '@incus/drivers/storage/driver.js';
+import type { RemovedNodes, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { ownerOf } from './volume-names.js';
 
 /** Whether every project that can use the volume may run privileged containers, and so create device nodes itself. */

@@ -2,8 +2,9 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { getStorageVolume, type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { diskBytesIn, diskBytesOf, diskIn, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
-import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
-import { sizeOf } from '@incus/drivers/storage/volume-config.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { refOf } from './volume-names.js';
 
 /** The two ways to make a disk and its `size` agree. Disks never shrink, so the smaller of the two follows the other. */
@@ -32,8 +33,8 @@ export async function reconcileVolumeSize(
   const volume: StorageVolumeRecord = store.readNow((view) => getStorageVolume(view, key));
   if (volume.contentType !== 'block') return;
   const { id, description, config } = volume;
-  await reconcileDiskSize(driver.volumePath(spec, refOf(volume)), config, {
-    growDisk: () => driver.setSize(spec, { ...refOf(volume), config: { size: String(diskBytesOf(config)) } }),
+  await reconcileDiskSize(driver.volumes.path(spec, refOf(volume)), config, {
+    growDisk: () => driver.volumes.setSize(spec, { ...refOf(volume), config: { size: String(diskBytesOf(config)) } }),
     raiseSetting: (size) => store.transaction((tx) => updateStorageVolume(tx, id, { description, config: { ...config, size } })),
   });
 }

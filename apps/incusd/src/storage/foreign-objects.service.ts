@@ -25,7 +25,7 @@ export class ForeignObjectsService implements ForeignObjects {
     if (row === undefined) return;
     const { driver, spec } = this.mounts.usable(pool);
     const target = snapshot === undefined ? refOf(row) : { ...refOf(row), snapshot };
-    await driver.checkForeignObjects(spec, target, { ...change, storedSnapshots: this.snapshotsOf(row) });
+    await driver.volumes.checkForeignObjects(spec, target, { ...change, storedSnapshots: this.snapshotsOf(row) });
   }
 
   /** Those with a row, and those that an interrupted change has left behind. */

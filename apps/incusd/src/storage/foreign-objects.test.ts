@@ -58,7 +58,7 @@ const CHANGES: readonly (readonly [string, string, string, Request])[] = [
 
 test.each(CHANGES)('foreign objects refuse %s before rows or files change', async (_what, action, name, request) => {
   const driver: StorageDriver = slice.pools;
-  const check = jest.spyOn(driver, 'checkForeignObjects');
+  const check = jest.spyOn(driver.volumes, 'checkForeignObjects');
   check.mockRejectedValue(conflict('It has a foreign snapshot'));
   const before = await state();
   expect(await outcome(...request)).toContain('It has a foreign snapshot');

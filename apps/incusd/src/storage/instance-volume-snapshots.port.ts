@@ -1,6 +1,6 @@
 import type { Tx } from '@incus/db/store/store.js';
 import { port } from '../port.js';
-import type { Fill } from '@incus/drivers/storage/driver.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 
 /** Where a copy comes from: an instance's volume, or one of its snapshots. */

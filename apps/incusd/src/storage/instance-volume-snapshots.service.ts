@@ -10,7 +10,7 @@ import {
 } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { getStorageVolume, insertStorageVolume, updateStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { CopySource, SnapshotRef, VolumeRef, Fill } from '@incus/drivers/storage/driver.js';
+import type { CopySource, SnapshotRef, VolumeRef, Fill } from '@incus/drivers/storage/contract/specs.js';
 import { InstanceLinks } from './instance-links.js';
 import type { CopiedVolume, CopyOptions, InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
@@ -66,20 +66,20 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
 
   async exists(volume: InstanceVolume, snapshot: string): Promise<boolean> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return (await driver.listSnapshots(spec, refOf(volume))).includes(snapshot);
+    return (await driver.snapshots.list(spec, refOf(volume))).includes(snapshot);
   }
 
   async path(volume: InstanceVolume, snapshot: string): Promise<string> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.reachSnapshot(spec, snapshotRef(volume, snapshot));
+    return driver.snapshots.activate(spec, snapshotRef(volume, snapshot));
   }
 
   async create(volume: InstanceVolume, snapshot: string, signal: AbortSignal, fill?: Fill): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     await Undo.run(async (undo) => {
       undo.add('remove the link', () => this.follow(volume));
-      await driver.createSnapshot(spec, snapshotRef(volume, snapshot), signal, fill);
-      undo.add('remove the snapshot', () => driver.deleteSnapshot(spec, snapshotRef(volume, snapshot)));
+      await driver.snapshots.create(spec, snapshotRef(volume, snapshot), signal, fill);
+      undo.add('remove the snapshot', () => driver.snapshots.delete(spec, snapshotRef(volume, snapshot)));
       this.follow(volume);
     });
   }
@@ -88,38 +88,38 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     // A virtual machine has its disk and its files in two volumes.
     if (volume.type !== 'container') return false;
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return (await driver.snapshotsAtomically?.(spec)) === true;
+    return driver.snapshots.areAtomic(spec);
   }
 
   async rename(volume: InstanceVolume, snapshot: string, newName: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.renameSnapshot(spec, snapshotRef(volume, snapshot), newName);
+    await driver.snapshots.rename(spec, snapshotRef(volume, snapshot), newName);
   }
 
   async remove(volume: InstanceVolume, snapshot: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.deleteSnapshot(spec, snapshotRef(volume, snapshot));
+    await driver.snapshots.delete(spec, snapshotRef(volume, snapshot));
     this.follow(volume);
   }
 
   async restore(volume: InstanceVolume, snapshot: string, signal: AbortSignal): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.restoreSnapshot(spec, snapshotRef(volume, snapshot), signal);
+    await driver.snapshots.restore(spec, snapshotRef(volume, snapshot), signal);
   }
 
   async requireCountedSize(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await requireCountedSize(this.store, { ...volume, config: configOf(volume, spec) }, driver.volumePath(spec, refOf(volume)));
+    await requireCountedSize(this.store, { ...volume, config: configOf(volume, spec) }, driver.volumes.path(spec, refOf(volume)));
   }
 
   async finishRestore(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.finishRestore(spec, refOf(volume));
+    await driver.volumes.finishRestore(spec, refOf(volume));
   }
 
   async undoRestore(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.undoRestore(spec, refOf(volume));
+    await driver.volumes.undoRestore(spec, refOf(volume));
   }
 
   async copy(
@@ -137,15 +137,15 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       const content = await sourceOf(source.snapshot);
       const config = from.spec.storedVolume?.(refOf(source.volume))?.config;
       const copy = { ...refOf(target), config: configOf({ ...target, config }, to.spec) };
-      const isWhole = (await to.driver.replicateVolume?.(to.spec, copy, content, { snapshots, refresh: false, signal })) === true;
-      if (!isWhole) await still(() => to.driver.createVolumeFromCopy(to.spec, copy, content, signal));
-      undo.add('remove the volume', () => to.driver.deleteVolume(to.spec, refOf(target)));
+      const isWhole = (await to.driver.transfers.replicate?.(to.spec, copy, content, { snapshots, refresh: false, signal })) === true;
+      if (!isWhole) await still(() => to.driver.volumes.copy(to.spec, copy, content, signal));
+      undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, refOf(target)));
       for (const snapshot of snapshots) {
-        if (!isWhole) await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
-        undo.add('remove a snapshot', () => to.driver.deleteSnapshot(to.spec, snapshotRef(target, snapshot)));
+        if (!isWhole) await to.driver.snapshots.create(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
+        undo.add('remove a snapshot', () => to.driver.snapshots.delete(to.spec, snapshotRef(target, snapshot)));
       }
-      await to.driver.prepareVolume(to.spec, refOf(target), ownerUid);
-      this.links.link(target, to.driver.volumePath(to.spec, refOf(target)));
+      await to.driver.volumes.prepare(to.spec, refOf(target), ownerUid);
+      this.links.link(target, to.driver.volumes.path(to.spec, refOf(target)));
       undo.add('remove the link', () => this.links.unlink(target));
       this.follow(target);
     });
@@ -165,21 +165,21 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       undo.add('update the snapshot links', () => this.follow(target));
       const content = await sourceOf(source.snapshot);
       const copy = { ...refOf(target), config: limitsOf(target, to.spec) };
-      const isWhole = (await to.driver.replicateVolume?.(to.spec, copy, content, { snapshots, refresh: true, signal })) === true;
+      const isWhole = (await to.driver.transfers.replicate?.(to.spec, copy, content, { snapshots, refresh: true, signal })) === true;
       for (const snapshot of snapshots) {
-        if (!isWhole) await to.driver.createSnapshot(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
-        undo.add('remove a snapshot', () => to.driver.deleteSnapshot(to.spec, snapshotRef(target, snapshot)));
+        if (!isWhole) await to.driver.snapshots.create(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
+        undo.add('remove a snapshot', () => to.driver.snapshots.delete(to.spec, snapshotRef(target, snapshot)));
       }
-      if (!isWhole) await still(() => to.driver.replaceVolume(to.spec, refOf(target), content, signal));
-      undo.add('restore the previous content', () => to.driver.undoRestore(to.spec, refOf(target)));
-      await to.driver.prepareVolume(to.spec, refOf(target), ownerUid);
+      if (!isWhole) await still(() => to.driver.volumes.replace(to.spec, refOf(target), content, signal));
+      undo.add('restore the previous content', () => to.driver.volumes.undoRestore(to.spec, refOf(target)));
+      await to.driver.volumes.prepare(to.spec, refOf(target), ownerUid);
       this.follow(target);
     });
   }
 
   async usageBytes(volume: InstanceVolume, snapshot: string): Promise<number | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.usageBytes(spec, snapshotRef(volume, snapshot));
+    return driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot));
   }
 
   private row(view: View, volume: InstanceVolume, snapshot: string): StorageVolumeSnapshotRecord | undefined {
@@ -188,6 +188,6 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
 
   private follow(volume: InstanceVolume): void {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.followSnapshots(volume, driver.snapshotsPath(spec, refOf(volume)));
+    this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
   }
 }

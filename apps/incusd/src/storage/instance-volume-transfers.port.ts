@@ -1,4 +1,5 @@
-import type { ReceiveOrder, SendOrder, TransferScope, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { ReceiveOrder, SendOrder, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { TransferScope } from '@incus/drivers/storage/contract/transfers.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { port } from '../port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';

@@ -3,23 +3,15 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { Undo } from '@incus/base/undo.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
-import type { PoolSpec, StorageDriver, VolumeRef } from '@incus/drivers/storage/driver.js';
-import {
-  type ReceiveOrder,
-  type SendOrder,
-  type TransferableVolumes,
-  type TransferScope,
-  type TransferType,
-  diskType,
-  suitableTypes,
-} from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import { type ReceiveOrder, type SendOrder, type TransferType, diskType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { type TransferScope, suitableTypes } from '@incus/drivers/storage/contract/transfers.js';
 import { knownConfig } from '../volumes/known-config.js';
 import { InstanceLinks } from './instance-links.js';
 import type { InstanceVolumeTransfers } from './instance-volume-transfers.port.js';
 import { type InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { limitsOf } from './instance-volumes.service.js';
 import { PoolMounts } from './pool-mounts.js';
-import { transferOf } from './volume-migration/volume-travel.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
@@ -33,21 +25,23 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
   ) {}
 
   types({ pool, type }: Pick<InstanceVolume, 'pool' | 'type'>): readonly TransferType[] {
-    const { driver, spec } = this.usable(pool);
-    const types = driver.transferTypes(spec);
+    const { driver, spec } = this.mounts.usable(pool);
+    const types = driver.transfers.types(spec);
     if (INSTANCE_TYPES[type].volumeContent === 'filesystem') return types;
     return types.map((one) => (one.method === 'rsync' ? diskType(one) : one));
   }
 
   typesFor(volume: InstanceVolume, scope: TransferScope): Promise<readonly TransferType[]> {
-    return suitableTypes(this.usable(volume.pool), refOf(volume), this.types(volume), scope);
+    return suitableTypes(this.mounts.usable(volume.pool), refOf(volume), this.types(volume), scope);
   }
 
   async diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number> {
     if (INSTANCE_TYPES[volume.type].volumeContent === 'filesystem') return 0;
-    const { driver, spec } = this.usable(volume.pool);
+    const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    return diskBytesIn(snapshot === undefined ? driver.volumePath(spec, ref) : await driver.reachSnapshot(spec, { ...ref, snapshot }));
+    return diskBytesIn(
+      snapshot === undefined ? driver.volumes.path(spec, ref) : await driver.snapshots.activate(spec, { ...ref, snapshot }),
+    );
   }
 
   known(volume: InstanceVolume, config: ConfigMap): Record<string, string> {
@@ -55,31 +49,26 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
   }
 
   exists(volume: InstanceVolume): Promise<boolean> {
-    const { driver, spec } = this.usable(volume.pool);
-    return driver.hasVolume(spec, refOf(volume));
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    return driver.volumes.exists(spec, refOf(volume));
   }
 
   async send(volume: InstanceVolume, snapshot: string | undefined, order: SendOrder): Promise<void> {
-    const { driver, spec } = this.usable(volume.pool);
+    const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    await driver.sendOver(spec, snapshot === undefined ? ref : { ...ref, snapshot }, order);
+    await driver.transfers.send(spec, snapshot === undefined ? ref : { ...ref, snapshot }, order);
   }
 
   async receive(volume: InstanceVolume, order: ReceiveOrder, ownerUid: number): Promise<void> {
-    const { driver, spec } = this.usable(volume.pool);
+    const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    await driver.receiveOver(spec, { ...ref, config: limitsOf(volume, spec), privileged: ownerUid === 0 }, order);
+    await driver.transfers.receive(spec, { ...ref, config: limitsOf(volume, spec), privileged: ownerUid === 0 }, order);
     await Undo.run(async (undo) => {
-      if (order.refresh) undo.add('restore the previous content', () => driver.undoRestore(spec, ref));
+      if (order.refresh) undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, ref));
       else undo.add('remove the volume', () => this.volumes.remove(volume));
-      await driver.prepareVolume(spec, ref, ownerUid);
-      this.links.link(volume, driver.volumePath(spec, ref));
-      this.links.followSnapshots(volume, driver.snapshotsPath(spec, ref));
+      await driver.volumes.prepare(spec, ref, ownerUid);
+      this.links.link(volume, driver.volumes.path(spec, ref));
+      this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
     });
-  }
-
-  private usable(pool: string): { readonly driver: StorageDriver & TransferableVolumes; readonly spec: PoolSpec } {
-    const usable = this.mounts.usable(pool);
-    return { driver: transferOf(usable), spec: usable.spec };
   }
 }

@@ -1,5 +1,6 @@
-import type { Fill, ImageFiles, ProgressReport, VolumeContent } from '@incus/drivers/storage/driver.js';
-import type { ReceiveRequest } from '@incus/drivers/storage/volume-streams.js';
+import type { Fill, VolumeContent } from '@incus/drivers/storage/contract/specs.js';
+import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract/images.js';
+import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import { port } from '../port.js';
@@ -58,8 +59,8 @@ export interface InstanceVolumes {
   setOwner(volume: InstanceVolume, ownerUid: number): Promise<void>;
   /** Whether other members see it, too: then it can be started there without having been copied. */
   isShared(volume: Pick<InstanceVolume, 'pool'>): boolean;
-  /** Removes the links here; the volume is another member's. */
-  unlink(volume: InstanceVolume): void;
+  /** Removes the links to a shared volume and deactivates it, because a different member owns it now. */
+  release(volume: InstanceVolume): Promise<void>;
   /** What a member that is gone had begun with the volume is taken back, and the volume is linked here. */
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
   /** Before the directory is used. @throws Fault that names a volume that is damaged or locked */
@@ -67,7 +68,7 @@ export interface InstanceVolumes {
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;
-  /** See `StorageDriver.delegateVolume`. `project` is that of the instance. */
+  /** See `Volumes.delegate`. `project` is that of the instance. */
   delegate(volume: VolumeKey): Promise<string | undefined>;
   /** For disk devices with `pool=` and `source=`. @throws Fault `not-found`; `conflict` while an NBD client has the volume */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;

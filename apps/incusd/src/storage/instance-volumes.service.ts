@@ -13,12 +13,14 @@ import {
   type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Fill, ImageFiles, PoolSpec, ProgressReport, VolumeRef } from '@incus/drivers/storage/driver.js';
+import type { Fill, PoolSpec, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { isStreaming, type ReceiveRequest } from '@incus/drivers/storage/volume-streams.js';
-import { isSharedPool, withPoolPresets } from '@incus/drivers/storage/volume-config.js';
+import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { StoreOf } from '../store.port.js';
+import { capabilitiesOf } from '../volumes/usable-pool.js';
 import { InstanceLinks } from './instance-links.js';
 import type { AttachedVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
@@ -59,7 +61,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   initialConfig(volume: InstanceVolume, config: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const filled = withPoolPresets(spec.config, volume.type, config);
-    driver.validateVolume(volume.type, filled, volume.name);
+    driver.volumes.validate(volume.type, filled, volume.name);
     return filled;
   }
 
@@ -92,108 +94,110 @@ export class InstanceVolumesService implements InstanceVolumes {
     const ref = refOf(volume);
     await Undo.run(async (undo) => {
       const wanted = { ...ref, config: limitsOf(volume, spec), privileged: ownerUid === 0 };
-      if (content === undefined || typeof content === 'function') await driver.createVolume(spec, wanted, signal, content);
-      else await driver.createVolumeFromImage(spec, wanted, content, onProgress, signal);
-      undo.add('remove the volume', () => driver.deleteVolume(spec, ref));
-      const isListed = driver.showsImages && driver.cachesImages?.(spec) !== false;
+      if (content === undefined || typeof content === 'function') await driver.volumes.create(spec, wanted, signal, content);
+      else await driver.images.createVolume(spec, wanted, content, onProgress, signal);
+      undo.add('remove the volume', () => driver.volumes.delete(spec, ref));
+      const { listsImages, cachesImages } = capabilitiesOf({ driver, spec });
+      const isListed = listsImages && cachesImages;
       if (isListed && content !== undefined && typeof content !== 'function') await this.showImage(volume, content.fingerprint);
-      await driver.prepareVolume(spec, ref, ownerUid);
-      this.links.link(volume, driver.volumePath(spec, ref));
+      await driver.volumes.prepare(spec, ref, ownerUid);
+      this.links.link(volume, driver.volumes.path(spec, ref));
     });
   }
 
   async receive(volume: InstanceVolume, request: ReceiveRequest, ownerUid: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    if (!isStreaming(driver)) throw notImplemented(`streams to pools of driver ${driver.name}`);
-    await driver.receiveVolume(spec, { ...refOf(volume), config: limitsOf(volume, spec), privileged: ownerUid === 0 }, request);
+    if (driver.backups === undefined) throw notImplemented(`streams to pools of driver ${driver.definition.name}`);
+    await driver.backups.receive(spec, { ...refOf(volume), config: limitsOf(volume, spec), privileged: ownerUid === 0 }, request);
     await Undo.run(async (undo) => {
       undo.add('remove the volume', () => this.remove(volume));
-      await driver.prepareVolume(spec, refOf(volume), ownerUid);
-      this.links.link(volume, driver.volumePath(spec, refOf(volume)));
-      this.links.followSnapshots(volume, driver.snapshotsPath(spec, refOf(volume)));
+      await driver.volumes.prepare(spec, refOf(volume), ownerUid);
+      this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
+      this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
     });
   }
 
   async remove(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    this.links.unlink(volume, driver.volumePath(spec, ref));
-    for (const snapshot of await driver.listSnapshots(spec, ref)) await driver.deleteSnapshot(spec, { ...ref, snapshot });
-    this.links.unlinkSnapshots(volume, driver.snapshotsPath(spec, ref));
-    await driver.deleteVolume(spec, ref);
+    this.links.unlink(volume, driver.volumes.path(spec, ref));
+    for (const snapshot of await driver.snapshots.list(spec, ref)) await driver.snapshots.delete(spec, { ...ref, snapshot });
+    this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, ref));
+    await driver.volumes.delete(spec, ref);
   }
 
   link(volume: InstanceVolume): void {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.link(volume, driver.volumePath(spec, refOf(volume)));
-    this.links.followSnapshots(volume, driver.snapshotsPath(spec, refOf(volume)));
+    this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
+    this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
   }
 
   async rename(volume: InstanceVolume, newName: string, newKey: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const renamed = { ...volume, name: newName, key: newKey };
     await Undo.run(async (undo) => {
-      await driver.renameVolume(spec, refOf(volume), refOf(renamed));
-      undo.add('rename the volume back', () => driver.renameVolume(spec, refOf(renamed), refOf(volume)));
+      await driver.volumes.rename(spec, refOf(volume), refOf(renamed));
+      undo.add('rename the volume back', () => driver.volumes.rename(spec, refOf(renamed), refOf(volume)));
       await this.followRename(volume, renamed);
     });
   }
 
   async finishRename(from: InstanceVolume, to: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(from.pool);
-    await driver.finishRename(spec, refOf(from), refOf(to));
-    if (!(await driver.hasVolume(spec, refOf(from)))) await this.followRename(from, to);
+    await driver.volumes.finishRename(spec, refOf(from), refOf(to));
+    if (!(await driver.volumes.exists(spec, refOf(from)))) await this.followRename(from, to);
   }
 
   async setSize(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.setSize(spec, { ...refOf(volume), config: configOf(volume, spec) });
+    await driver.volumes.setSize(spec, { ...refOf(volume), config: configOf(volume, spec) });
   }
 
   async setOwner(volume: InstanceVolume, ownerUid: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.prepareVolume(spec, refOf(volume), ownerUid);
+    await driver.volumes.prepare(spec, refOf(volume), ownerUid);
   }
 
   isShared({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
-    return isSharedPool(this.mounts.usable(pool).spec.config);
+    return capabilitiesOf(this.mounts.usable(pool)).shared;
   }
 
-  unlink(volume: InstanceVolume): void {
+  async release(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.unlink(volume, driver.volumePath(spec, refOf(volume)));
-    this.links.unlinkSnapshots(volume, driver.snapshotsPath(spec, refOf(volume)));
+    this.links.unlink(volume, driver.volumes.path(spec, refOf(volume)));
+    this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
+    await driver.volumes.deactivate(spec, refOf(volume));
   }
 
   async takeOver(volume: InstanceVolume, formerMember: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.undoRestore({ ...spec, member: `${formerMember}` }, refOf(volume));
+    await driver.volumes.undoRestore({ ...spec, member: `${formerMember}` }, refOf(volume));
     this.link(volume);
   }
 
   async reach(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.reachVolume?.(spec, refOf(volume));
+    await driver.volumes.activate(spec, refOf(volume));
   }
 
   path(volume: InstanceVolume): string {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.volumePath(spec, refOf(volume));
+    return driver.volumes.path(spec, refOf(volume));
   }
 
   async usageBytes(volume: InstanceVolume): Promise<number | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.usageBytes(spec, refOf(volume));
+    return driver.volumes.usageBytes(spec, refOf(volume));
   }
 
   async delegate(key: VolumeKey): Promise<string | undefined> {
     const { driver, spec } = this.mounts.usable(key.pool);
-    if (driver.delegateVolume === undefined) return undefined;
+    if (driver.volumes.delegate === undefined) return undefined;
     const volume = this.store.readNow((view) => {
       const project = key.type === 'custom' ? effectiveProject(view, key.project, 'storage.volumes') : key.project;
       return findStorageVolume(view, { ...key, project, nodeId: this.mounts.memberId(view) });
     });
-    return volume === undefined ? undefined : driver.delegateVolume(spec, { ...customRef(volume), config: volume.config });
+    return volume === undefined ? undefined : driver.volumes.delegate(spec, { ...customRef(volume), config: volume.config });
   }
 
   async custom(pool: string, project: string, name: string): Promise<AttachedVolume> {
@@ -203,9 +207,9 @@ export class InstanceVolumesService implements InstanceVolumes {
       return getStorageVolume(view, { pool, project: effective, type: 'custom', name });
     });
     await this.turns.requireNoNbd(volume);
-    await driver.reachVolume?.(spec, customRef(volume));
+    await driver.volumes.activate(spec, customRef(volume));
     return {
-      path: driver.volumePath(spec, customRef(volume)),
+      path: driver.volumes.path(spec, customRef(volume)),
       content: volume.contentType,
       isUnmapped: isTrue(volume.config['security.unmapped']),
     };
@@ -232,8 +236,8 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   private async followRename(from: InstanceVolume, to: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(from.pool);
-    this.links.link(to, driver.volumePath(spec, refOf(to)));
-    this.links.followSnapshots(to, driver.snapshotsPath(spec, refOf(to)));
+    this.links.link(to, driver.volumes.path(spec, refOf(to)));
+    this.links.followSnapshots(to, driver.snapshots.directory(spec, refOf(to)));
     this.links.unlink(from);
     this.links.unlinkSnapshots(from);
   }

@@ -5,7 +5,7 @@ import { Fault, messageOf, notFound } from '@incus/base/fault.js';
 import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { DeviceNodePolicy, PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { DeviceNodePolicy, PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import { unmountBelow } from '@incus/drivers/host/mount.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -193,7 +193,7 @@ export class PoolMounts {
     if (pool.status !== 'Created' || pool.localStatus !== 'Created') return;
     try {
       const driver = await this.drivers.require(pool.driver);
-      await driver.mountPool(this.specOf(pool));
+      await driver.pools.mount(this.specOf(pool));
       this.setAvailable(pool.name);
       this.log.info({ pool: pool.name }, 'storage pool mounted');
     } catch (error) {
@@ -224,7 +224,7 @@ export class PoolMounts {
       ({ type }) => type === POOL_NOTE,
       async ({ pool: name, value }) => {
         const made = JSON.parse(value) as { readonly driver: string; readonly config: Readonly<Record<string, string>> };
-        if (!this.known().has(name)) await (await this.drivers.require(made.driver)).abandonPool(this.specOf({ name, ...made }));
+        if (!this.known().has(name)) await (await this.drivers.require(made.driver)).pools.abandon(this.specOf({ name, ...made }));
       },
     );
   }

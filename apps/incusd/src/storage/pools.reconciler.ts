@@ -130,7 +130,7 @@ export class PoolsReconciler {
     const before = this.here.get(pool.name);
     if (before !== undefined && !isSame(before.config, pool.config)) {
       const driver = await this.drivers.require(pool.driver);
-      await driver.updatePool(this.mounts.specOf(pool), before.config);
+      await driver.pools.update(this.mounts.specOf(pool), before.config);
     }
     this.here.set(pool.name, pool);
   }
@@ -156,13 +156,13 @@ export class PoolsReconciler {
   private async makeHere(pool: StoragePoolRecord): Promise<void> {
     const driver = await this.drivers.require(pool.driver);
     const asked = this.mounts.specOf(pool);
-    const filled = { ...asked, config: { ...asked.config, ...driver.fillPool(asked) } };
+    const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
     // Of an earlier attempt that a crash ended. What holds volumes is no such thing, and is refused.
-    await driver.abandonPool(filled);
+    await driver.pools.abandon(filled);
     await Undo.run(async (undo) => {
-      const spec = { ...filled, config: await driver.createPool(filled) };
-      undo.add('remove the pool', () => driver.deletePool(spec));
-      await driver.mountPool(spec);
+      const spec = { ...filled, config: await driver.pools.create(filled) };
+      undo.add('remove the pool', () => driver.pools.delete(spec));
+      await driver.pools.mount(spec);
       const made = { ...pool, config: { ...pool.config, ...memberPoolKeys(spec.config) } };
       this.note(made);
       undo.add('delete the pool state of this member', () => this.forget(pool.name));
@@ -180,7 +180,7 @@ export class PoolsReconciler {
   private async removeHere(pool: StoragePoolRecord): Promise<void> {
     this.forget(pool.name);
     try {
-      await (await this.drivers.require(pool.driver)).deletePool(this.mounts.specOf(pool));
+      await (await this.drivers.require(pool.driver)).pools.delete(this.mounts.specOf(pool));
       this.mounts.setAvailable(pool.name);
       this.log.info({ pool: pool.name }, 'removed a storage pool from this member');
     } catch (error) {

@@ -1,29 +1,31 @@
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid, notImplemented } from '@incus/base/fault.js';
-import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import type { HostRequirements, StorageDriver } from '@incus/drivers/storage/driver.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { port } from '../port.js';
 
-/** Drivers of the contract that we do not have, or not without their tools; how the contract quotes one that is missing. */
-const FOREIGN: Readonly<Record<string, { readonly tools: readonly string[]; readonly quote: '"' | "'"; readonly module?: string }>> = {
-  btrfs: { tools: ['btrfs'], quote: '"' },
-  ceph: { tools: ['ceph', 'rbd'], quote: "'" },
-  cephfs: { tools: ['ceph', 'rbd'], quote: "'" },
-  cephobject: { tools: ['radosgw-admin'], quote: '"' },
-  lvm: { tools: ['lvm'], quote: '"', module: 'dm-mod' },
-  lvmcluster: { tools: ['lvm', 'lvmlockctl', 'sanlock'], quote: '"' },
-  zfs: { tools: ['zpool', 'zfs'], quote: "'", module: 'zfs' },
-};
+/** Drivers of Incus that we do not implement. Like Incus, we first report a tool that they would need. */
+const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([
+  ['ceph', { tools: ['ceph', 'rbd'], quote: "'" }],
+  ['cephfs', { tools: ['ceph', 'rbd'], quote: "'" }],
+  ['cephobject', { tools: ['radosgw-admin'] }],
+  ['lvmcluster', { tools: ['lvm', 'lvmlockctl', 'sanlock'] }],
+]);
 
 /** Where tools are looked for: the daemon's own PATH may be a short one. */
 const TOOL_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
-/** The kinds of pools this member can have. */
+/** The storage drivers that are usable on this member. */
 export class StorageDrivers {
-  private readonly drivers: ReadonlyMap<string, StorageDriver>;
+  private readonly drivers = new Map<string, StorageDriver>();
 
   constructor(drivers: readonly StorageDriver[]) {
-    this.drivers = new Map(drivers.map((driver) => [driver.name, driver]));
+    for (const driver of drivers) this.add(driver);
+  }
+
+  add(driver: StorageDriver): void {
+    this.drivers.set(driver.definition.name, driver);
   }
 
   get all(): StorageDriver[] {
@@ -38,13 +40,12 @@ export class StorageDrivers {
   async require(name: string): Promise<StorageDriver> {
     const driver = this.drivers.get(name);
     if (driver !== undefined) return driver;
-    const foreign = FOREIGN[name];
-    if (foreign === undefined) throw invalid('Unknown driver');
-    for (const tool of foreign.tools) {
-      if (!(await isInstalled(tool))) throw invalid(`Required tool ${foreign.quote}${tool}${foreign.quote} is missing`);
-    }
-    if (foreign.module !== undefined)
-      throw invalid(`The kernel cannot load the module "${foreign.module}". Install it for the kernel that runs, then restart incusd`);
+    const requirements = STORAGE_DRIVERS.get(name)?.requires ?? UNIMPLEMENTED.get(name);
+    if (requirements === undefined) throw invalid('Unknown driver');
+    const { tools, quote = '"', module } = requirements;
+    for (const tool of tools) if (!(await isInstalled(tool))) throw invalid(`Required tool ${quote}${tool}${quote} is missing`);
+    if (module !== undefined)
+      throw invalid(`The kernel cannot load the module "${module}". Install it for the kernel that runs, then restart incusd`);
     throw notImplemented(`storage driver ${name}`);
   }
 }

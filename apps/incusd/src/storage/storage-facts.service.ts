@@ -1,9 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import type { StorageDriverFact, StorageFacts } from './storage-facts.port.js';
 
-const factOf = ({ name, version, remote }: StorageDriverFact): StorageDriverFact => ({ name, version, remote });
+const factOf = ({ definition: { name, remote }, version }: StorageDriver): StorageDriverFact => ({ name, version, remote });
 
 @Injectable()
 export class StorageFactsService implements StorageFacts {
@@ -18,6 +19,6 @@ export class StorageFactsService implements StorageFacts {
 
   used(): readonly StorageDriverFact[] {
     const used = this.mounts.driversInUse();
-    return this.drivers.all.filter((driver) => used.has(driver.name)).map(factOf);
+    return this.drivers.all.filter((driver) => used.has(driver.definition.name)).map(factOf);
   }
 }

@@ -9,7 +9,7 @@ import type { ResourcesStoragePool } from '@incus/api/host/resources.js';
 import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
+import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
 import {
   deleteStoragePool,
   findStoragePool,
@@ -94,7 +94,7 @@ export class StoragePoolsService {
 
   async resources(name: string): Promise<ResourcesStoragePool> {
     const { driver, spec } = this.mounts.usable(name);
-    const { space, inodes } = await driver.resources(spec);
+    const { space, inodes } = await driver.pools.resources(spec);
     return { space, inodes };
   }
 
@@ -118,15 +118,15 @@ export class StoragePoolsService {
       return this.mounts.memberId(view);
     });
     const driver = await this.drivers.require(post.driver);
-    driver.validatePool(post.config);
+    driver.pools.validate(post.config);
     const asked = this.mounts.specOf(post);
-    const filled = { ...asked, config: { ...post.config, ...driver.fillPool(asked) } };
+    const filled = { ...asked, config: { ...post.config, ...driver.pools.fillConfig(asked) } };
     const note = { pool: post.name, project: '', name: '', type: POOL_NOTE };
     const value = JSON.stringify({ driver: post.driver, config: filled.config });
     await this.intents.run(note, { value }, async (undo) => {
-      const spec = { ...filled, config: await driver.createPool(filled) };
-      undo.add('remove the pool', () => driver.deletePool(spec));
-      await driver.mountPool(spec);
+      const spec = { ...filled, config: await driver.pools.create(filled) };
+      undo.add('remove the pool', () => driver.pools.delete(spec));
+      await driver.pools.mount(spec);
       await this.store.transaction(async (tx) => {
         await insertStoragePool(tx, nodeId, { ...post, config: spec.config });
         tx.emit(poolEvent(caller, 'storage-pool-created', post.name));
@@ -143,8 +143,8 @@ export class StoragePoolsService {
       const current = getStoragePool(view, this.mounts.memberId(view), name);
       const put = this.kept(current, change(this.render(caller, view, current, target)), target);
       requireShortLists([put.config], [current.config]);
-      validateChanges(put.config, current.config, (config) => driver.validatePool(config));
-      if (current.localStatus === 'Created') checkPoolChange(current.config, put.config);
+      validateChanges(put.config, current.config, (config) => driver.pools.validate(config));
+      if (current.localStatus === 'Created') checkPoolChange(driver.definition, current.config, put.config);
       return { current, put };
     };
     await this.alone(name, async () => {
@@ -153,8 +153,8 @@ export class StoragePoolsService {
       const [before, after] = [this.mounts.specOf(current), this.mounts.specOf({ ...current, config: put.config })];
       await Undo.run(async (undo) => {
         if (current.localStatus === 'Created') {
-          undo.add('restore the pool configuration', () => driver.updatePool(before, after.config));
-          await driver.updatePool(after, before.config);
+          undo.add('restore the pool configuration', () => driver.pools.update(before, after.config));
+          await driver.pools.update(after, before.config);
           this.reconciler.note({ ...current, config: withoutEmpty(put.config) });
         }
         await this.store.transaction(async (tx) => {
@@ -180,7 +180,7 @@ export class StoragePoolsService {
       });
       const driver = await this.drivers.require(pool.driver);
       try {
-        if (pool.localStatus === 'Created') await driver.deletePool(this.mounts.specOf(pool));
+        if (pool.localStatus === 'Created') await driver.pools.delete(this.mounts.specOf(pool));
       } catch (error) {
         // A pool that turned out to hold something is as usable as before.
         if (error instanceof Fault && error.kind === 'conflict')
@@ -241,9 +241,10 @@ export class StoragePoolsService {
 const isShown = (view: View, caller: Caller, pool: string): boolean => poolAllowed(findProject(view, caller.project)?.config ?? {}, pool);
 
 /** @throws Fault `invalid` for what cannot change once a pool exists. */
-function checkPoolChange(before: ConfigMap, after: ConfigMap): void {
+function checkPoolChange(driver: StorageDriverDefinition, before: ConfigMap, after: ConfigMap): void {
   if ((after['source'] ?? '') !== (before['source'] ?? '')) throw invalid('Pool source cannot be changed when not in pending state');
-  if (isSharedPool(after) !== isSharedPool(before)) throw invalid('dir.shared cannot be changed after the creation of a pool');
+  if (driver.capabilities(after).shared !== driver.capabilities(before).shared)
+    throw invalid(`${driver.sharedKey ?? 'Sharing'} cannot be changed after the creation of a pool`);
   const size = after['size'] ?? '';
   if (size !== (before['size'] ?? '') && parseByteSize(size) < parseByteSize(before['size'] ?? '')) throw invalid('Pool cannot be shrunk');
 }

@@ -180,15 +180,16 @@ describe('a start of the daemon', () => {
     await create('one');
     await create('two');
     await slice.stop();
-    const { mountPool } = slice.pools.constructor.prototype as { mountPool(pool: { name: string }): Promise<void> };
-    slice.pools.constructor.prototype.mountPool = async function (pool: { name: string }) {
+    const prototype = slice.pools.pools.constructor.prototype as { mount: (pool: { name: string }) => Promise<void> };
+    const { mount } = prototype;
+    prototype.mount = async function (pool: { name: string }) {
       if (pool.name === 'one') throw new Fault('internal', 'disk not found');
-      await mountPool.call(this, pool);
+      await mount.call(this, pool);
     };
     try {
       slice = await DaemonSlice.start(slice.dir);
     } finally {
-      slice.pools.constructor.prototype.mountPool = mountPool;
+      prototype.mount = mount;
     }
     expect((await get('one')).status).toBe('Unavailable');
     expect((await slice.ask('POST', '/1.0/storage-pools/one/volumes', { name: 'v', type: 'custom' })).error).toBe(

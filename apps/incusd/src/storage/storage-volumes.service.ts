@@ -27,7 +27,7 @@ import {
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
-import { sizeOf, withPoolPresets } from '@incus/drivers/storage/volume-config.js';
+import { sizeOf, withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { authorizerOf } from '../access/authorizer.js';
 import { sees, seesInherited, seesPath } from '../access/rights.js';
@@ -104,7 +104,7 @@ export class StorageVolumesService {
       }
     });
     const { driver, spec } = this.mounts.usable(volume.pool);
-    const used = await driver.usageBytes(spec, refOf(volume));
+    const used = await driver.volumes.usageBytes(spec, refOf(volume));
     if (used === undefined) return { usage: null };
     return { usage: { used, total: await this.store.read((view) => rootSizeBytes(view, volume)) } };
   }
@@ -123,15 +123,15 @@ export class StorageVolumesService {
     requireShortLists([config]);
     if (contentType === 'block') requireUsableDiskSize('size', post.config['size']);
     const presets = withPoolPresets(spec.config, 'custom', {}, contentType);
-    validateChanges(config, presets, (judged) => driver.validateVolume('custom', judged, post.name, contentType));
+    validateChanges(config, presets, (judged) => driver.volumes.validate('custom', judged, post.name, contentType));
     await this.store.read((view) => {
       checkFree(view, key);
       admitVolume(view, { ...key, config });
     });
     await this.turns.run(key, () =>
       this.notes.creation(key, async (undo) => {
-        await driver.createVolume(spec, { ...refOf(key), config }, caller.signal);
-        undo.add('remove the volume', () => driver.deleteVolume(spec, refOf(key)));
+        await driver.volumes.create(spec, { ...refOf(key), config }, caller.signal);
+        undo.add('remove the volume', () => driver.volumes.delete(spec, refOf(key)));
         await this.store.transaction(async (tx) => {
           // Features may have changed since.
           if (effectiveProject(tx, caller.project, 'storage.volumes') !== project)
@@ -152,7 +152,7 @@ export class StorageVolumesService {
       const put = change(this.render(caller, view, volume));
       requireShortLists([put.config], [volume.config]);
       validateChanges(put.config, volume.config, (config) =>
-        driver.validateVolume(volume.type, config, diskName(volume), volume.contentType),
+        driver.volumes.validate(volume.type, config, diskName(volume), volume.contentType),
       );
       if (volume.type === 'custom' && volume.contentType === 'iso' && !isSameConfig(volume.config, put.config))
         throw new Fault('internal', 'Custom ISO volume config cannot be changed');
@@ -164,19 +164,19 @@ export class StorageVolumesService {
     const work = async (undo: Undo): Promise<void> => {
       const { volume, put } = await this.store.read(checked);
       if (volume.type !== 'image') {
-        await driver.updateVolume?.(spec, { ...refOf(volume), config: put.config }, volume.config);
-        undo.add('restore the volume settings', () => driver.updateVolume?.(spec, { ...refOf(volume), config: volume.config }, put.config));
+        await driver.volumes.update(spec, { ...refOf(volume), config: put.config }, volume.config);
+        undo.add('restore the volume settings', () => driver.volumes.update(spec, { ...refOf(volume), config: volume.config }, put.config));
       }
       if ((volume.config['size'] ?? '') !== (put.config['size'] ?? '')) {
         if (volume.type === 'custom' && volume.contentType === 'block') {
           if (diskBytesOf(put.config) > diskBytesOf(volume.config) || !volume.config['size']) await this.attached.requireResizable(volume);
           // A disk keeps its new size, whatever happens afterwards.
-          await driver.setSize(spec, { ...refOf(volume), config: { size: String(diskBytesOf(put.config)) } });
+          await driver.volumes.setSize(spec, { ...refOf(volume), config: { size: String(diskBytesOf(put.config)) } });
           undo.add('record the new size', () => reconcileVolumeSize(this.store, { driver, spec }, volume));
           for (const warning of await this.attached.announceSize(volume)) caller.warn?.(warning);
         } else {
-          undo.add('restore the volume limit', () => driver.setSize(spec, { ...refOf(volume), config: volume.config }));
-          await driver.setSize(spec, { ...refOf(volume), config: put.config });
+          undo.add('restore the volume limit', () => driver.volumes.setSize(spec, { ...refOf(volume), config: volume.config }));
+          await driver.volumes.setSize(spec, { ...refOf(volume), config: put.config });
         }
       }
       await this.store.transaction(async (tx) => {
@@ -208,7 +208,7 @@ export class StorageVolumesService {
         await deleteStorageVolume(tx, found.id);
         tx.emit(volumeEvent(caller, 'storage-volume-deleted', found));
       });
-      if (type === 'image') return await driver.deleteImage(spec, volume.name);
+      if (type === 'image') return await driver.images.delete(spec, volume.name);
       await this.backups.removeAll(volumePlace(volume));
       await removeWithSnapshots({ driver, spec }, refOf(volume));
     };

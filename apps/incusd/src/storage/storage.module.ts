@@ -1,9 +1,6 @@
 import { Global, Module } from '@nestjs/common';
-import { BtrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
-import { DirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
-import { LvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
-import { ZfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
 import { FakeStorageDriver } from '@incus/drivers/storage/fake/fake.driver.js';
+import { loadStorageDrivers } from '@incus/drivers/storage/registry.js';
 import { systemClock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { UnpackedImages } from '../volumes/unpacked-images.port.js';
@@ -52,9 +49,6 @@ import { VolumeTurns } from './volume-turns.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
 import { ForeignObjectsService } from './foreign-objects.service.js';
 
-/** As many images as a small fleet launches from in turn; the pause keeps a burst of launches free of copying. */
-const SPARES = { countMax: 4, quietMs: 250 };
-
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
   inject: [Settings.token, Log.token],
@@ -63,10 +57,7 @@ export const storageDriversProvider = {
     const { sidecar } = paths;
     const copier = [sidecar, 'copy'] as const;
     const onProblem = (what: string, error: unknown): void => log.error({ err: error }, what);
-    const options = { copier, sidecar, onProblem };
-    const dir = new DirDriver({ clock: systemClock, copier, sidecar, spares: SPARES, onProblem });
-    const others = await Promise.all([BtrfsDriver, LvmDriver, ZfsDriver].map((kind) => kind.probe(options)));
-    return new StorageDrivers([dir, ...others.filter((driver) => driver !== undefined)]);
+    return new StorageDrivers(await loadStorageDrivers({ clock: systemClock, copier, sidecar, onProblem }));
   },
 };
 

@@ -18,8 +18,8 @@ export class UnpackedImagesService implements UnpackedImages {
     for (const name of this.mounts.names) {
       if (!this.mounts.isUsable(name)) continue;
       const { driver, spec } = this.mounts.usable(name);
-      await driver.deleteImage(spec, fingerprint);
-      if (driver.showsImages) await this.removeRow(name, fingerprint);
+      await driver.images.delete(spec, fingerprint);
+      if (driver.definition.capabilities(spec.config).listsImages) await this.removeRow(name, fingerprint);
     }
   }
 

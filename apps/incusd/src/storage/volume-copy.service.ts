@@ -21,7 +21,8 @@ import {
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { CopySource, PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
+import type { CopySource, PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import type { Caller } from '../access/caller.js';
 import { demandVolumeFiles, demandVolumeRefresh } from '../access/referenced-objects.js';
 import type { Operation } from '../operations/operation.js';
@@ -108,7 +109,7 @@ export class VolumeCopyService {
     const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: volume.contentType };
     requireShortLists([config]);
     const { driver } = this.mounts.usable(pool);
-    validateChanges(config, from.config, (judged) => driver.validateVolume('custom', judged, post.name, volume.contentType));
+    validateChanges(config, from.config, (judged) => driver.volumes.validate('custom', judged, post.name, volume.contentType));
     return {
       source: { volume, snapshot },
       target,
@@ -129,7 +130,7 @@ export class VolumeCopyService {
     await this.notes.creation(target, async (undo) => {
       await this.copyTrees({ source, target, config: plan.config, snapshots }, undo, signal);
       const { driver, spec } = this.mounts.usable(target.pool);
-      await requireCountedSize(this.store, { ...target, config: plan.config }, driver.volumePath(spec, refOf(target)));
+      await requireCountedSize(this.store, { ...target, config: plan.config }, driver.volumes.path(spec, refOf(target)));
       await this.store.transaction(async (tx) => {
         await this.insertRows(tx, plan, snapshots);
         tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
@@ -154,10 +155,10 @@ export class VolumeCopyService {
     const ref = refOf(target);
     const [copy, content] = [specOf({ ...target, config: what.config }), await from(source.snapshot?.name)];
     const order = { snapshots: what.snapshots.map(({ name }) => name), refresh: false, signal };
-    if ((await to.driver.replicateVolume?.(to.spec, copy, content, order)) === true)
+    if ((await to.driver.transfers.replicate?.(to.spec, copy, content, order)) === true)
       return undo.add('remove the volume', () => removeWithSnapshots(to, ref));
-    await to.driver.createVolumeFromCopy(to.spec, copy, content, signal);
-    undo.add('remove the volume', () => to.driver.deleteVolume(to.spec, ref));
+    await to.driver.volumes.copy(to.spec, copy, content, signal);
+    undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, ref));
     for (const { name } of what.snapshots) await this.copySnapshot(to, target, name, await from(name), undo, signal);
   }
 
@@ -202,10 +203,10 @@ export class VolumeCopyService {
       await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
     const { driver, spec } = this.mounts.usable(target.pool);
     await this.notes.restore(target, async (undo) => {
-      undo.add('restore the previous content', () => driver.undoRestore(spec, refOf(target)));
-      await driver.replaceVolume(spec, refOf(target), await from(source.snapshot?.name), signal);
-      await requireCountedSize(this.store, found.volume, driver.volumePath(spec, refOf(target)));
-      await driver.finishRestore(spec, refOf(target));
+      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
+      await driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal);
+      await requireCountedSize(this.store, found.volume, driver.volumes.path(spec, refOf(target)));
+      await driver.volumes.finishRestore(spec, refOf(target));
     });
     await reconcileSize();
   }
@@ -219,17 +220,17 @@ export class VolumeCopyService {
     signal: AbortSignal,
   ): Promise<boolean> {
     const { driver, spec } = this.mounts.usable(target.pool);
-    if (driver.replicateVolume === undefined) return false;
+    if (driver.transfers.replicate === undefined) return false;
     const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
     let isDone = false;
     await this.notes.restore(target, async (undo) => {
-      isDone = (await driver.replicateVolume?.(spec, specOf(target), source, order)) === true;
+      isDone = (await driver.transfers.replicate?.(spec, specOf(target), source, order)) === true;
       if (!isDone) return;
-      undo.add('restore the previous content', () => driver.undoRestore(spec, refOf(target)));
+      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
       for (const snapshot of order.snapshots)
-        undo.add('remove a snapshot', () => driver.deleteSnapshot(spec, { ...refOf(target), snapshot }));
-      await requireCountedSize(this.store, target, driver.volumePath(spec, refOf(target)));
-      await driver.finishRestore(spec, refOf(target));
+        undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot }));
+      await requireCountedSize(this.store, target, driver.volumes.path(spec, refOf(target)));
+      await driver.volumes.finishRestore(spec, refOf(target));
       await this.store.transaction(async (tx) => {
         for (const snapshot of missing) {
           await insertVolumeSnapshot(tx, { ...snapshot, volumeId: target.id });
@@ -266,8 +267,8 @@ export class VolumeCopyService {
     signal: AbortSignal,
   ): Promise<void> {
     const { driver, spec }: { driver: StorageDriver; spec: PoolSpec } = to;
-    await driver.createSnapshot(spec, { ...refOf(target), snapshot: name }, signal, from);
-    undo.add('remove a snapshot', () => driver.deleteSnapshot(spec, { ...refOf(target), snapshot: name }));
+    await driver.snapshots.create(spec, { ...refOf(target), snapshot: name }, signal, from);
+    undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot: name }));
   }
 
   /** It may have been changed or renamed while others had their turn. */

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
-import type { FakeStep } from '@incus/drivers/storage/fake/fake.driver.js';
+import type { FakeStep } from '@incus/drivers/storage/fake/fake-steps.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;

@@ -107,7 +107,7 @@ export class VolumeMoveService {
     if (this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
     if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
     const { driver } = this.mounts.usable(to.pool);
-    validateChanges(from.config, from.config, (config) => driver.validateVolume('custom', config, to.name, from.contentType));
+    validateChanges(from.config, from.config, (config) => driver.volumes.validate('custom', config, to.name, from.contentType));
     admitVolumeMove(view, from, to);
   }
 
@@ -121,8 +121,8 @@ export class VolumeMoveService {
     const { from, to } = plan;
     const { driver, spec } = this.mounts.usable(from.pool);
     await this.notes.rename({ from, to }, async (undo) => {
-      await driver.renameVolume(spec, refOf(from), refOf(to));
-      undo.add('rename the volume back', () => driver.renameVolume(spec, refOf(to), refOf(from)));
+      await driver.volumes.rename(spec, refOf(from), refOf(to));
+      undo.add('rename the volume back', () => driver.volumes.rename(spec, refOf(to), refOf(from)));
       await this.followBackups(plan, undo);
       await this.store.transaction(async (tx) => {
         const now = this.recheck(tx, plan);

@@ -9,7 +9,7 @@ import {
   type VolumeTypeName,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { type BackupPlace, customPlace } from '../volumes/backups/backup-files.js';
 

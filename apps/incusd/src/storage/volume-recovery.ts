@@ -49,7 +49,7 @@ export class VolumeRecovery {
     const volume = notedVolume(noted);
     const { driver, spec } = this.mounts.usable(volume.pool);
     // Opening the pool put the former content back where the new one had not its name yet.
-    if (noted.kind === 'restore') return driver.finishRestore(spec, refOf(volume));
+    if (noted.kind === 'restore') return driver.volumes.finishRestore(spec, refOf(volume));
     if (this.row(volume) !== undefined) return;
     await this.backups.removeAll(volumePlace(volume));
     await removeWithSnapshots({ driver, spec }, refOf(volume));
@@ -58,7 +58,7 @@ export class VolumeRecovery {
   private async finishRename({ from, to }: NotedRename): Promise<void> {
     const { driver, spec } = this.mounts.usable(from.pool);
     const [source, target] = this.row(to) === undefined ? [to, from] : [from, to];
-    if (from.pool === to.pool) await driver.finishRename(spec, refOf(source), refOf(target));
+    if (from.pool === to.pool) await driver.volumes.finishRename(spec, refOf(source), refOf(target));
     if (this.row(source) === undefined) await this.backups.follow(volumePlace(source), volumePlace(target));
   }
 
@@ -68,9 +68,9 @@ export class VolumeRecovery {
     const row = this.row(volume);
     await completeSnapshot(noted, {
       isStored: (name) => row !== undefined && this.store.readNow((view) => findVolumeSnapshot(view, row.id, name)) !== undefined,
-      isOnDisk: async (name) => (await driver.listSnapshots(spec, refOf(volume))).includes(name),
-      rename: (name, newName) => driver.renameSnapshot(spec, snapshotRef(volume, name), newName),
-      delete: (name) => driver.deleteSnapshot(spec, snapshotRef(volume, name)),
+      isOnDisk: async (name) => (await driver.snapshots.list(spec, refOf(volume))).includes(name),
+      rename: (name, newName) => driver.snapshots.rename(spec, snapshotRef(volume, name), newName),
+      delete: (name) => driver.snapshots.delete(spec, snapshotRef(volume, name)),
     });
   }
 

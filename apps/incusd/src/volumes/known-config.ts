@@ -2,17 +2,17 @@ import { Fault } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 
-type Judged = Parameters<StorageDriver['validateVolume']>;
+type Judged = Parameters<StorageDriver['volumes']['validate']>;
 
 /** The part of a volume's configuration that a pool knows. The rest may come from a pool of another kind. */
 export function knownConfig(
-  driver: Pick<StorageDriver, 'validateVolume'>,
+  driver: Pick<StorageDriver, 'volumes'>,
   volume: { readonly type: Judged[0]; readonly name: string; readonly contentType?: Judged[3] },
   config: ConfigMap,
 ): Record<string, string> {
   const isKnown = ([key, value]: [string, string]): boolean => {
     try {
-      driver.validateVolume(volume.type, { [key]: value }, volume.name, volume.contentType);
+      driver.volumes.validate(volume.type, { [key]: value }, volume.name, volume.contentType);
       return true;
     } catch (error) {
       if (error instanceof Fault) return false;

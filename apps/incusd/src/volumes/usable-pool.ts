@@ -1,5 +1,6 @@
-import type { CopySource, PoolSpec, SnapshotRef, StorageDriver, VolumeRef } from '@incus/drivers/storage/driver.js';
-import { requireNoChildren } from '@incus/drivers/storage/volume-streams.js';
+import type { CopySource, PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import type { PoolCapabilities, StorageDriver } from '@incus/drivers/storage/driver.js';
+import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 
 /** A pool that can be used on this member right now. */
 export interface UsablePool {
@@ -7,10 +8,12 @@ export interface UsablePool {
   readonly spec: PoolSpec;
 }
 
-/** What a copy in another pool is made of. Its driver only reads what lies there, so a snapshot has to be there. */
+export const capabilitiesOf = ({ driver, spec }: UsablePool): PoolCapabilities => driver.definition.capabilities(spec.config);
+
+/** Activates the source of a copy. The driver of the target pool only reads its directory, and cannot mount it. */
 export async function copySource(source: UsablePool, from: VolumeRef | SnapshotRef, target: UsablePool): Promise<CopySource> {
   if (source.driver !== target.driver) await requireNoChildren(source, from);
-  if (!('snapshot' in from)) await source.driver.reachVolume?.(source.spec, from);
-  if ('snapshot' in from && source.spec.path !== target.spec.path) await source.driver.reachSnapshot(source.spec, from);
+  if (!('snapshot' in from)) await source.driver.volumes.activate(source.spec, from);
+  if ('snapshot' in from && source.spec.path !== target.spec.path) await source.driver.snapshots.activate(source.spec, from);
   return { pool: source.spec, from };
 }

@@ -7,9 +7,9 @@ import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/reposito
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import { isAtLeast } from '@incus/drivers/instance/qemu/host/qemu-version.js';
-import type { PoolSpec } from '@incus/drivers/storage/driver.js';
-import { fileSystemOf } from '@incus/drivers/storage/file-systems.js';
-import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import { fileSystemOf } from '@incus/drivers/storage/block/file-systems.js';
+import { isMountPoint } from '@incus/drivers/storage/block/mounted-places.js';
 import { specOf } from '@incus/incusd-app/storage/volume-names.js';
 import { type Finding, obstacle } from '@incus/db/takeover/finding.js';
 

@@ -12,8 +12,9 @@ import { listZones } from '@incus/db/repositories/network-zones.repository.js';
 import { listProfiles } from '@incus/db/repositories/profiles.repository.js';
 import { listProjects } from '@incus/db/repositories/projects.repository.js';
 import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
-import type { PoolSpec, StorageDriver } from '@incus/drivers/storage/driver.js';
-import { isMountPoint } from '@incus/drivers/storage/mounted-places.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import { isMountPoint } from '@incus/drivers/storage/block/mounted-places.js';
 import type { Paths } from '@incus/incusd-app/config/settings.js';
 import { refuseUnsupportedRun } from '@incus/incusd-app/instances/admission/config-checks.js';
 import { networkDriver } from '@incus/incusd-app/networks/network-drivers.port.js';
@@ -62,7 +63,7 @@ async function poolFindings(view: View, server: SourceServer, paths: Paths, { st
       continue;
     }
     try {
-      (await storage.require(pool.driver)).validatePool(pool.config);
+      (await storage.require(pool.driver)).pools.validate(pool.config);
     } catch (error) {
       found.push(obstacle(about, messageOf(error), advice));
       continue;
@@ -103,7 +104,7 @@ function volumeFindings(view: View, pool: Pick<PoolSpec, 'name' | 'driver'>, dri
         ? [obstacle(about, 'would be mistaken for a volume of type "iso"', 'Rename it on the source')]
         : []),
       // Old versions of LXD noted the size of a root disk in its volume, too.
-      ...refusalOf(about, () => driver.validateVolume(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType)),
+      ...refusalOf(about, () => driver.volumes.validate(type, type === 'custom' ? config : { ...config, size: '' }, name, contentType)),
     ];
   });
 }

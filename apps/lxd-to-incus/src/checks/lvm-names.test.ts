@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { pathOfName, volumeNameOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
-import { disksOf, FOLDERS } from '@incus/drivers/storage/volume-layout.js';
+import { disksOf, FOLDERS } from '@incus/drivers/storage/layout/volume-layout.js';
 import { looksLikeIso } from './lvm-names.js';
 
 const pool = { name: 'p', driver: 'lvm', config: {}, path: '/p' };

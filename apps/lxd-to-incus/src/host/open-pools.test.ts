@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { LvmBackEnd } from '@incus/drivers/storage/lvm/lvm-back-end.js';
-import type { Copier } from '@incus/drivers/storage/tree-copy.js';
+import type { Copier } from '@incus/drivers/storage/trees/tree-copy.js';
 import { ZfsBackEnd } from '@incus/drivers/storage/zfs/zfs-back-end.js';
 import { releasePool } from './open-pools.js';
 

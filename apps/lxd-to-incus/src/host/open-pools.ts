@@ -5,9 +5,9 @@ import { listStoragePools } from '@incus/db/repositories/storage-pools.repositor
 import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import { Connection } from '@incus/db/sqlite/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
-import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/driver.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
-import { CONTENT_FOLDERS } from '@incus/drivers/storage/volume-layout.js';
+import { CONTENT_FOLDERS } from '@incus/drivers/storage/layout/volume-layout.js';
 import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
 import type { Paths } from '@incus/incusd-app/config/settings.js';
 import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
@@ -44,7 +44,7 @@ async function poolsIn(file: string, paths: Paths, drivers: StorageDrivers, node
 export async function openPools(file: string, paths: Paths, drivers: StorageDrivers, nodeId: number): Promise<OpenPools> {
   const pools = new Map<string, UsablePool>();
   for (const pool of await poolsIn(file, paths, drivers, nodeId)) {
-    await pool.driver.mountPool(pool.spec);
+    await pool.driver.pools.mount(pool.spec);
     openFolders(pool.spec.path);
     pools.set(pool.spec.name, pool);
   }
@@ -63,7 +63,7 @@ export async function openPools(file: string, paths: Paths, drivers: StorageDriv
 /** @throws Fault `conflict`: snapshots that the source would not find in its pools */
 export async function refuseBoundSnapshots(file: string, paths: Paths, drivers: StorageDrivers, nodeId: number): Promise<void> {
   const pools = await poolsIn(file, paths, drivers, nodeId);
-  const bound = await Promise.all(pools.map(({ driver, spec }) => driver.boundSnapshots(spec)));
+  const bound = await Promise.all(pools.map(({ driver, spec }) => driver.pools.boundSnapshots(spec)));
   const names = bound.flat().map(({ diskName, snapshot }) => `${diskName}/${snapshot}`);
   if (names.length === 0) return;
   throw conflict(
@@ -88,7 +88,7 @@ export async function releasePools(
 /** @throws Fault: the pool is still ours, and the source would miss snapshots in it */
 export async function releasePool({ driver, spec }: UsablePool, tell: (line: string) => void): Promise<void> {
   try {
-    await driver.releasePool(spec);
+    await driver.pools.release(spec);
   } catch (error) {
     const problem = `Could not give storage pool "${spec.name}" back: ${messageOf(error)}`;
     const refuse = (text: string): never => {

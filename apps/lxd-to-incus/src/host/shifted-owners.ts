@@ -5,8 +5,9 @@ import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { run } from '@incus/drivers/host/process.js';
-import type { PoolSpec, SnapshotRef, StorageDriver } from '@incus/drivers/storage/driver.js';
-import { snapshotPath, volumePath } from '@incus/drivers/storage/volume-layout.js';
+import type { PoolSpec, SnapshotRef } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import { snapshotPath, volumePath } from '@incus/drivers/storage/layout/volume-layout.js';
 import { diskName } from '@incus/incusd-app/storage/volume-names.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
 import { type IdMapRow, snapshotsWithIdMaps, unshiftedPatch, volumesWithIdMaps, zfsPools } from '@incus/db/takeover/source-volumes.js';
@@ -166,7 +167,7 @@ async function shiftAll(
     if (!existsSync(path)) return;
     if (snapshot === undefined) return shift(path);
     const { driver, spec } = usable(snapshot.pool);
-    await driver.rewriteSnapshot(spec, snapshot, shift);
+    await driver.snapshots.rewrite(spec, snapshot, shift);
   };
   // Clones take turns: two of them fail if both create the dataset above them.
   const queues = [trees.filter((tree) => isCloned(tree, usable)), ...trees.filter((tree) => !isCloned(tree, usable)).map((tree) => [tree])];

@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { openStore } from '../../../../test/fixtures/store.js';
 import type { Store } from '../store/store.js';
@@ -66,7 +67,7 @@ test('another database has it as it was, also when that was done before', async 
   await done('/1.0/storage-pools/pool/volumes/custom/v/snapshots', { name: 'v0' });
   await done('/1.0/networks/net/forwards', { listen_address: '192.0.2.1', config: { 'user.f': 'g' } });
 
-  const content = slice.store.readNow((view) => readMemberContent(view, 1));
+  const content = slice.store.readNow((view) => readMemberContent(view, 1, isSharedPool));
   const names = (objects: typeof content.own): string[] => objects.map(({ table, columns }) => `${table} ${columns['name'] as string}`);
   expect(names(content.own)).toEqual(['storage_volumes c1', 'storage_volumes v', 'instances c1']);
   expect(names(content.surroundings).toSorted()).toEqual([
@@ -82,7 +83,7 @@ test('another database has it as it was, also when that was done before', async 
   for (const _time of [1, 2]) {
     await putSurroundings(other, content, 1);
     await putOwnContent(other, content, 1);
-    expect(other.readNow((view) => readMemberContent(view, 1))).toEqual(content);
+    expect(other.readNow((view) => readMemberContent(view, 1, isSharedPool))).toEqual(content);
   }
   await other.transaction(async (tx) => {
     tx.run("INSERT INTO nodes (id, name, description, address, schema, api_extensions, arch) VALUES (2, 'two', '', 'two:1', 1, 1, 1)");
@@ -100,7 +101,7 @@ test('a server that joins brings forwards, and what lies on pools that others se
   const root = { type: 'disk', path: '/', pool: 'shared' };
   const c2 = { name: 'c2', devices: { root }, source: { type: 'none' } };
   expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', c2))).toBe('');
-  expect(slice.store.readNow((view) => readMemberContent(view, 1).own.map(nameOf))).toEqual(['c1', 'v', 'c1']);
+  expect(slice.store.readNow((view) => readMemberContent(view, 1, isSharedPool).own.map(nameOf))).toEqual(['c1', 'v', 'c1']);
   const { own, pools } = slice.store.readNow((view) => ({ ...readServerContent(view, 1), pools: readObjects(view, 'storage_pools', 1) }));
   expect(own.map(nameOf)).toEqual(['c1', 'v', 'v2', 'c2', 'c1', 'c2', '192.0.2.1']);
   await putSurroundings(other, { surroundings: pools, own: [] }, 1);

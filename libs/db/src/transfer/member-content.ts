@@ -1,5 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { listStoragePools, type StoragePoolRecord } from '../repositories/storage-pools.repository.js';
 import type { Store, Tx, View } from '../store/store.js';
 import {
   deleteParts,
@@ -20,18 +21,25 @@ export interface MemberContent {
   readonly own: readonly StoredObject[];
 }
 
-const IS_SHARED = `EXISTS (SELECT 1 FROM storage_pools_config c WHERE c.storage_pool_id = %POOL% AND c.key = 'dir.shared'
-  AND lower(c.value) IN ('true', '1', 'yes', 'on'))`;
-const isShared = (pool: string): string => IS_SHARED.replace('%POOL%', pool);
-/** Others may have started these meanwhile. */
-const ON_SHARED_POOL = `SELECT 1 FROM storage_volumes v WHERE v.project_id = instances.project_id AND v.name = instances.name
-  AND v.type IN (0, 3) AND ${isShared('v.storage_pool_id')}`;
-const OWN_INSTANCES = `node_id = ? AND NOT EXISTS (${ON_SHARED_POOL})`;
-const OWN_VOLUMES = `node_id = ? AND NOT ${isShared('storage_volumes.storage_pool_id')}`;
 const OWN_IMAGES = 'id IN (SELECT image_id FROM images_nodes WHERE node_id = ?)';
-/** The default project, and those in which the member has something. */
-const OWN_PROJECTS = `SELECT id FROM projects WHERE name = 'default' UNION SELECT project_id FROM instances WHERE ${OWN_INSTANCES}
-  UNION SELECT project_id FROM storage_volumes WHERE ${OWN_VOLUMES} UNION SELECT project_id FROM images WHERE ${OWN_IMAGES}`;
+
+/** SQL that selects what belongs to one member alone. @param sharedPools IDs of the pools that all members see. */
+function ownedBy(sharedPools: readonly number[]): Record<'pools' | 'instances' | 'volumes' | 'projects', string> {
+  const shared = `(${sharedPools.join(', ')})`;
+  // A different member may have started these instances by now.
+  const onSharedPool = `SELECT 1 FROM storage_volumes v WHERE v.project_id = instances.project_id AND v.name = instances.name
+    AND v.type IN (0, 3) AND v.storage_pool_id IN ${shared}`;
+  const instances = `node_id = ? AND NOT EXISTS (${onSharedPool})`;
+  const volumes = `node_id = ? AND storage_pool_id NOT IN ${shared}`;
+  return {
+    pools: `id IN (SELECT storage_pool_id FROM storage_pools_nodes WHERE node_id = ?) AND id NOT IN ${shared}`,
+    instances,
+    volumes,
+    // The default project, and those in which the member has something.
+    projects: `SELECT id FROM projects WHERE name = 'default' UNION SELECT project_id FROM instances WHERE ${instances}
+      UNION SELECT project_id FROM storage_volumes WHERE ${volumes} UNION SELECT project_id FROM images WHERE ${OWN_IMAGES}`,
+  };
+}
 
 const reader =
   (view: View, nodeId: number) =>
@@ -53,27 +61,29 @@ export function readServerContent(view: View, nodeId: number): Pick<MemberConten
  * Of a member that leaves its cluster. What lies on pools that several members share stays with the cluster.
  * @param nodeId The member's key in this database.
  */
-export function readMemberContent(view: View, nodeId: number): MemberContent {
+export function readMemberContent(view: View, nodeId: number, isShared: (pool: StoragePoolRecord) => boolean): MemberContent {
+  const owned = ownedBy(
+    listStoragePools(view, nodeId)
+      .filter(isShared)
+      .map(({ id }) => id),
+  );
   const read = reader(view, nodeId);
-  const inOwnProject = `project_id IN (${OWN_PROJECTS})`;
+  const inOwnProject = `project_id IN (${owned.projects})`;
   return {
     surroundings: [
-      ...read('projects', `id IN (${OWN_PROJECTS})`),
+      ...read('projects', `id IN (${owned.projects})`),
       ...read(
         'profiles',
-        `${inOwnProject} AND (name = 'default' OR id IN (SELECT profile_id FROM instances_profiles WHERE instance_id IN (SELECT id FROM instances WHERE ${OWN_INSTANCES})))`,
+        `${inOwnProject} AND (name = 'default' OR id IN (SELECT profile_id FROM instances_profiles WHERE instance_id IN (SELECT id FROM instances WHERE ${owned.instances})))`,
       ),
       ...read('networks_integrations', '1'),
       ...read('networks_zones', inOwnProject),
       ...read('networks_address_sets', inOwnProject),
       ...read('networks_acls', inOwnProject),
       ...read('networks', `${inOwnProject} AND id IN (SELECT network_id FROM networks_nodes WHERE node_id = ?)`),
-      ...read(
-        'storage_pools',
-        `id IN (SELECT storage_pool_id FROM storage_pools_nodes WHERE node_id = ?) AND NOT ${isShared('storage_pools.id')}`,
-      ),
+      ...read('storage_pools', owned.pools),
     ],
-    own: [...read('images', OWN_IMAGES), ...read('storage_volumes', OWN_VOLUMES), ...read('instances', OWN_INSTANCES)],
+    own: [...read('images', OWN_IMAGES), ...read('storage_volumes', owned.volumes), ...read('instances', owned.instances)],
   };
 }
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, expect, test } from '@jest/globals';
-import { unpackBackupDisk } from '../image/backup-unpack.js';
+import { unpackBackupDisk } from '../image/backup/backup-unpack.js';
 import { fillDisk, inOrder } from './disk-content.js';
 import { DISK_FILE, fileDisk } from './disk-file.js';
 

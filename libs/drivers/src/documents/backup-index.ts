@@ -45,8 +45,12 @@ export interface BackupIndex {
 /** Of a description that is read. An instance with 15 kB of cloud-init data and 40 snapshots has 1.2 MB. */
 export const DESCRIPTION_BYTES_MAX = 32 * 1024 * 1024;
 
-/** `backup/index.yaml`. @throws Fault `invalid` for one that would be too large to be read again */
-export function backupIndexYaml(index: BackupIndex): string {
+/**
+ * `backup/index.yaml`.
+ * @param hasHeader The streams of an optimized backup come with `optimized_header.yaml`.
+ * @throws Fault `invalid` for an index that would be too large to be read again
+ */
+export function backupIndexYaml(index: BackupIndex, hasHeader = false): string {
   const { name, backend, pool, snapshots, type, optimized, config } = index;
   const listed = snapshots === undefined || snapshots.length === 0 ? {} : { snapshots };
   const text = descriptionYaml({
@@ -55,7 +59,7 @@ export function backupIndexYaml(index: BackupIndex): string {
     pool,
     ...listed,
     optimized,
-    optimized_header: optimized && backend !== 'zfs',
+    optimized_header: optimized && hasHeader,
     type,
     config: presented(config),
   });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { readMetadataFile } from '../image/image-metadata.js';
+import { readMetadataFile } from '../image/packing/image-metadata.js';
 import { parseMetadataYaml } from './metadata-yaml.js';
 
 test('everything there is', async () => {

@@ -5,7 +5,7 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent } from '../../member/joining-messages.js';
 
 /** For a standalone server, which owns everything in its database. */
@@ -18,7 +18,7 @@ export function contentOf(view: View, { id, name }: { readonly id: number; reado
   const projects = new Set([...instances, ...volumes, ...images].map(({ project }) => project));
   return {
     projects: [...projects].sort().map((project) => ({ name: project, features: featuresOf(getProject(view, project).config) })),
-    pools: listStoragePools(view, id).map((pool) => ({ name: pool.name, driver: pool.driver, isShared: isSharedPool(pool.config) })),
+    pools: listStoragePools(view, id).map((pool) => ({ name: pool.name, driver: pool.driver, isShared: isSharedPool(pool) })),
     networks: listNetworks(view, name, undefined).map((network) => ({
       project: network.project,
       name: network.name,

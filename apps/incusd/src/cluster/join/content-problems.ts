@@ -7,7 +7,7 @@ import { getProfile, profileExists } from '@incus/db/repositories/profiles.repos
 import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/volume-config.js';
+import { isSharedPool, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent, ApplicantInstance } from '../../member/joining-messages.js';
 import { addressesOf, featuresOf } from './applicant-content.js';
 
@@ -44,14 +44,15 @@ function projectProblems(view: View, { name, features }: ApplicantContent['proje
 
 function poolProblems(view: View, { name, driver, isShared }: ApplicantContent['pools'][number]): string[] {
   const found = findStoragePool(view, 0, name);
+  const sharedKey = STORAGE_DRIVERS.get(driver)?.sharedKey;
   if (found === undefined)
     return [
-      `This server has a storage pool ${quote(name)}, which the cluster does not have: create it there with "incus storage create ${name} ${driver}${isShared ? ' dir.shared=true' : ''}", or delete it here`,
+      `This server has a storage pool ${quote(name)}, which the cluster does not have: create it there with "incus storage create ${name} ${driver}${isShared && sharedKey !== undefined ? ` ${sharedKey}=true` : ''}", or delete it here`,
     ];
-  if (found.driver === driver && isSharedPool(found.config) === isShared) return [];
+  if (found.driver === driver && isSharedPool(found) === isShared) return [];
   if (found.driver === driver)
     return [
-      `Storage pool ${quote(name)} has dir.shared=${isShared} on this server and ${!isShared} in the cluster: move its volumes to another pool here, and delete it`,
+      `Storage pool ${quote(name)} has ${sharedKey ?? 'shared'}=${isShared} on this server and ${!isShared} in the cluster: move its volumes to another pool here, and delete it`,
     ];
   return [
     `Storage pool ${quote(name)} has driver ${driver} on this server and ${found.driver} in the cluster: move its volumes to another pool here, and delete it`,

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
 import { type MemberContent, putOwnContent, putSurroundings, readMemberContent } from '@incus/db/transfer/member-content.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type MemberSettings, settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Paths } from '../../config/settings.js';
@@ -46,7 +47,7 @@ export async function takeKeptContent(
 function readKept(path: string, { fingerprint }: ServerCertificate): { content: MemberContent; settings: MemberSettings } | undefined {
   try {
     return readMemberIn(path, fingerprint, Date.now(), (view, node) => ({
-      content: readMemberContent(view, node.id),
+      content: readMemberContent(view, node.id, isSharedPool),
       settings: settingsOfMember(view, node),
     }));
   } catch (error) {

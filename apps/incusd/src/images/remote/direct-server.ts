@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { notFound } from '@incus/base/fault.js';
 import { download } from '@incus/client/web/download.js';
 import type { WebClient } from '@incus/client/web/web-client.js';
-import { type ReceivedImage, receiveImage } from '@incus/drivers/image/image-upload.js';
+import { type ReceivedImage, receiveImage } from '@incus/drivers/image/packing/image-upload.js';
 import { type ReceiveOptions, remoteFault, type RemotePlace, type RemoteServer } from './remote-server.js';
 
 /** A URL with an image of one file behind it. What it is, its metadata says. */

@@ -20,7 +20,7 @@ import {
 import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';
+import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';
 import type { Operation } from '../../operations/operation.js';

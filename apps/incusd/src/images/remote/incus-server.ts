@@ -8,7 +8,7 @@ import { IncusClient, path } from '@incus/client/incus-client.js';
 import { bodyOf } from '@incus/client/web/download.js';
 import type { WebClient } from '@incus/client/web/web-client.js';
 import { WebTransport } from '@incus/client/web/web-transport.js';
-import { type ReceivedImage, receiveImage } from '@incus/drivers/image/image-upload.js';
+import { type ReceivedImage, receiveImage } from '@incus/drivers/image/packing/image-upload.js';
 import { checkedInfo, remoteFault, type ReceiveOptions, type RemotePlace, type RemoteServer } from './remote-server.js';
 
 /** Another Incus server: its public images, and private ones with a secret. */

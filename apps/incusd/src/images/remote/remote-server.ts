@@ -2,7 +2,7 @@ import { ApiError } from '@incus/client/api-error.js';
 import { StatusFault } from '@incus/client/web/download.js';
 import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import type { ReceivedImage } from '@incus/drivers/image/image-upload.js';
+import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
 
 /** Where images come from, as requests and the database name it. */
 export interface RemotePlace {

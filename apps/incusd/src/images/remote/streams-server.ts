@@ -3,7 +3,7 @@ import type { StreamCatalog } from '@incus/client/simplestreams/catalog.js';
 import type { StreamFile } from '@incus/client/simplestreams/products.js';
 import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import { download } from '@incus/client/web/download.js';
-import { type ImagePart, type ReceivedImage, receiveImageParts } from '@incus/drivers/image/image-upload.js';
+import { type ImagePart, type ReceivedImage, receiveImageParts } from '@incus/drivers/image/packing/image-upload.js';
 import { checkedInfo, type ReceiveOptions, remoteFault, type RemoteServer } from './remote-server.js';
 
 /** A simplestreams server. What one request learned of it holds for the rest of that request. */

@@ -17,11 +17,11 @@ import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snap
 import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { BackedUpVolume } from '@incus/drivers/documents/backup-index.js';
-import { type DescribedBackup, readBackupIndex } from '@incus/drivers/image/backup-unpack.js';
+import { type DescribedBackup, readBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
-import type { Fill } from '@incus/drivers/storage/driver.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
 import { NicAttachments } from '../../networks/nic-attachments.port.js';

@@ -4,9 +4,8 @@ import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
-import { type BackupLayout, CONTAINER_LAYOUT, MACHINE_LAYOUT } from '@incus/drivers/image/backup-layout.js';
+import { type BackupLayout, CONTAINER_LAYOUT, MACHINE_LAYOUT } from '@incus/drivers/image/backup/backup-layout.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
-import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import { type BackupPlace, instancePlace } from '../../volumes/backups/backup-files.js';
 import { instanceOwner } from '../../volumes/owner-key.js';
 import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js';
@@ -68,7 +67,7 @@ export class InstanceBackupKind implements BackupKind<InstanceRecord> {
   }
 
   isStreaming(instance: InstanceRecord): boolean {
-    return isStreaming(this.mounts.usable(this.specs.volumeOf(instance).pool).driver);
+    return this.mounts.usable(this.specs.volumeOf(instance).pool).driver.backups !== undefined;
   }
 
   async pack(instance: InstanceRecord, order: PackOrder): Promise<void> {

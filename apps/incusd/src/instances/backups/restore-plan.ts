@@ -7,7 +7,7 @@ import { snapshotNameError } from '@incus/api/values/names.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { expand, type NewInstance } from '@incus/db/repositories/instances.repository.js';
 import type { BackedUpSnapshot } from '@incus/drivers/documents/backup-index.js';
-import type { DescribedBackup } from '@incus/drivers/image/backup-unpack.js';
+import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { staysStateful } from '../core/arriving-state.js';

@@ -4,7 +4,7 @@ import type { Undo } from '@incus/base/undo.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
-import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { demandInProject } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';

@@ -12,7 +12,7 @@ import { expand, findInstance, insertInstance, type NewInstance } from '@incus/d
 import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { ImageFiles } from '@incus/drivers/storage/driver.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

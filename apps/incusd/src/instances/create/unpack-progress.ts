@@ -1,5 +1,5 @@
 import { formatByteSize } from '@incus/api/values/units.js';
-import type { ProgressReport } from '@incus/drivers/storage/driver.js';
+import type { ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import type { Operation } from '../../operations/operation.js';
 
 /** Clients redraw a line for every change: a few a second is what an eye can follow. */

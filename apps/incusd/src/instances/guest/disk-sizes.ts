@@ -9,7 +9,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesIn, diskBytesOf, requireDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
-import { sizeOf } from '@incus/drivers/storage/volume-config.js';
+import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { AttachedDisks } from '../../storage/attached-disks.port.js';

@@ -122,7 +122,7 @@ export class MoveSettlement {
     });
     await this.settleVm(volume, isHere);
     if (belongsHere) this.volumes.link(volume);
-    else if (isElsewhere && this.volumes.isShared(volume)) this.volumes.unlink(volume);
+    else if (isElsewhere && this.volumes.isShared(volume)) await this.volumes.release(volume);
     else await this.volumes.remove(volume);
     if (kind === 'departure' && !isHere) await this.backups.removeAll(instancePlace(volume.key));
     this.local.clearVolumeIntent(volume, { kind });

@@ -10,7 +10,7 @@ import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/st
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { CRIU_NONE, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { TransferScope } from '@incus/drivers/storage/transport/volume-transfer.js';
+import type { TransferScope } from '@incus/drivers/storage/contract/transfers.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandInstanceRefresh, demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

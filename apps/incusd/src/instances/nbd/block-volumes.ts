@@ -49,7 +49,7 @@ export class BlockVolumes {
   /** Its file or block device. */
   disk(volume: StorageVolumeRecord): Promise<string> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return requireDisk(driver.volumePath(spec, refOf(volume)));
+    return requireDisk(driver.volumes.path(spec, refOf(volume)));
   }
 
   attachments(volume: StorageVolumeRecord): Attachment[] {

@@ -5,7 +5,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
-import type { VolumeRef } from '@incus/drivers/storage/driver.js';
+import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { UsablePool } from '../../volumes/usable-pool.js';
 import { DESCRIPTION_FILE } from '../backups/description-keeper.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';
@@ -44,8 +44,8 @@ async function readBounded(path: string): Promise<Buffer | undefined> {
 export async function inspectSnapshot({ driver, spec }: UsablePool, volume: VolumeRef, name: string): Promise<UnlistedSnapshot> {
   let createdAtMs = Date.now();
   try {
-    const directory = await driver.reachSnapshot(spec, { ...volume, snapshot: name });
-    const [own, parent] = [await stat(directory), await stat(driver.volumePath(spec, volume))];
+    const directory = await driver.snapshots.activate(spec, { ...volume, snapshot: name });
+    const [own, parent] = [await stat(directory), await stat(driver.volumes.path(spec, volume))];
     // Snapshots of ZFS, btrfs and LVM show the birth time of their volume.
     if (own.birthtimeMs > 0 && own.birthtimeMs !== parent.birthtimeMs) createdAtMs = own.birthtimeMs;
     return { name, createdAt: new Date(createdAtMs).toISOString(), description: await readDescription(directory) };

@@ -20,8 +20,8 @@ import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { mountPointsBelow } from '@incus/drivers/host/mount.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
-import type { VolumeRef } from '@incus/drivers/storage/driver.js';
-import { checkLayout } from '@incus/drivers/storage/layout-check.js';
+import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import { checkLayout } from '@incus/drivers/storage/layout/layout-check.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { UsablePool } from '../../volumes/usable-pool.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
@@ -91,9 +91,9 @@ export class PoolScan {
     requireName(storagePoolNameError, pool.name);
     const driver = await this.drivers.require(pool.driver);
     const given = this.mounts.specOf(pool);
-    const spec = { ...given, config: { ...given.config, ...driver.fillPool(given) } };
+    const spec = { ...given, config: { ...given.config, ...driver.pools.fillConfig(given) } };
     try {
-      driver.validatePool(spec.config);
+      driver.pools.validate(spec.config);
     } catch (error) {
       throw faultFrom(`Failed config validation for unknown pool ${quote(pool.name)}`, error);
     }
@@ -105,7 +105,7 @@ export class PoolScan {
     const wasThere = await exists(spec.path);
     const leave = async (): Promise<void> => {
       if (wasMounted) return;
-      await driver.unmountPool(spec);
+      await driver.pools.unmount(spec);
       // A folder that was not there and holds nothing was the place of the mount.
       if (!wasThere && source !== spec.path)
         await ifPresent(rmdir(spec.path)).catch((error: unknown) =>
@@ -113,7 +113,7 @@ export class PoolScan {
         );
     };
     try {
-      await driver.mountPool(spec);
+      await driver.pools.mount(spec);
     } catch (error) {
       await leave().catch((cause: unknown) => this.log.warn({ err: cause, pool: pool.name }, 'could not clean up after a failed mount'));
       throw faultFrom(`Failed mounting pool ${quote(pool.name)}`, error);
@@ -131,9 +131,9 @@ export class PoolScan {
         .filter((noted) => noted.pool === pool && noted.kind === 'presence' && noted.snapshot === '')
         .map((noted) => `${noted.project}/${noted.name}`),
     );
-    for (const ref of await usable.driver.listVolumes(usable.spec)) {
+    for (const ref of await usable.driver.volumes.list(usable.spec)) {
       try {
-        const isDisk = ref.type === 'custom' && (await holdsDisk(usable.driver.volumePath(usable.spec, ref)));
+        const isDisk = ref.type === 'custom' && (await holdsDisk(usable.driver.volumes.path(usable.spec, ref)));
         const owner = ownerOf(ref, isDisk);
         // What is being made or removed right now is no loss.
         if (owner === undefined || half.has(`${owner.project}/${owner.name}`)) continue;
@@ -161,11 +161,11 @@ export class PoolScan {
     if (this.store.readNow((view) => findStorageVolume(view, key)) !== undefined) return undefined;
     try {
       requireName(storageVolumeNameError, owner.name);
-      driver.validateVolume('custom', {}, owner.name, owner.contentType);
+      driver.volumes.validate('custom', {}, owner.name, owner.contentType);
     } catch (error) {
       throw faultFrom(`Volume ${quote(owner.name)} in project ${quote(owner.project)}`, error);
     }
-    return { ...owner, kind: 'custom', snapshots: [...(await driver.listSnapshots(spec, ref))].sort() };
+    return { ...owner, kind: 'custom', snapshots: [...(await driver.snapshots.list(spec, ref))].sort() };
   }
 
   private async instance(
@@ -200,16 +200,16 @@ async function describe(
   { pool, name, type }: { readonly pool: string; readonly name: string; readonly type: InstanceType },
 ): Promise<Reconciled> {
   const { driver, spec } = usable;
-  const path = driver.volumePath(spec, ref);
+  const path = driver.volumes.path(spec, ref);
   const own = await readDescription(path);
   await checkLayout(path, ref);
   if (own === undefined && type === 'virtual-machine' && !(await holdsDisk(path))) throw invalid('The volume of the VM has no disk');
-  const onDisk = await driver.listSnapshots(spec, ref);
+  const onDisk = await driver.snapshots.list(spec, ref);
   const snapshots = onDisk.filter((snapshot) => snapshotNameError(snapshot) === undefined);
   const listed = new Set(own?.snapshots.map((snapshot) => snapshot.name));
   const unlisted: UnlistedSnapshot[] = [];
   for (const snapshot of snapshots) if (!listed.has(snapshot)) unlisted.push(await inspectSnapshot(usable, ref, snapshot));
-  const found = reconcileDescription(own, { pool, driver: driver.name, name, type, snapshots, unlisted });
+  const found = reconcileDescription(own, { pool, driver: driver.definition.name, name, type, snapshots, unlisted });
   const { container, volume } = found.config;
   if (container.type !== type) throw invalid(`Its backup file has a different instance type (${quote(container.type)})`);
   const kept = knownConfig(driver, { type, name }, volume?.config ?? {});

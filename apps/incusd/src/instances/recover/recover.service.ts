@@ -18,7 +18,7 @@ import {
   type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
@@ -123,7 +123,7 @@ export class RecoverService {
         try {
           const planned = found.kind === 'instance' ? [this.store.readNow((view) => this.plan(view, pool, found))] : [];
           for (const { instance } of planned) await this.checks.knownToMembers(instance);
-          await pool.driver.admitVolume?.(pool.spec, refOf({ type: 'custom', ...found }));
+          await pool.driver.volumes.admit(pool.spec, refOf({ type: 'custom', ...found }));
           instances.push(...planned);
         } catch (error) {
           refused.set(found, failedRecord(found, error));

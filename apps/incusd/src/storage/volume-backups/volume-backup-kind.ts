@@ -5,9 +5,8 @@ import { notFound } from '@incus/base/fault.js';
 import { volumeBackups } from '@incus/db/repositories/backups.repository.js';
 import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type BackupLayout, CUSTOM_DISK_LAYOUT, CUSTOM_FILES_LAYOUT } from '@incus/drivers/image/backup-layout.js';
+import { type BackupLayout, CUSTOM_DISK_LAYOUT, CUSTOM_FILES_LAYOUT } from '@incus/drivers/image/backup/backup-layout.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
-import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
 import type { BackupPlace } from '../../volumes/backups/backup-files.js';
 import { volumeOwner } from '../../volumes/owner-key.js';
 import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js';
@@ -69,7 +68,7 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
   }
 
   isStreaming({ pool }: StorageVolumeRecord): boolean {
-    return isStreaming(this.mounts.usable(pool).driver);
+    return this.mounts.usable(pool).driver.backups !== undefined;
   }
 
   /** Its snapshots must not come and go meanwhile. */
@@ -82,7 +81,7 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
     if (volume.contentType === 'iso') {
       // The file as it was imported, without what fills its last block.
       await pipeline(
-        createReadStream(await requireDisk(pool.driver.volumePath(pool.spec, refOf(volume))), { end: Number(volume.config['size']) - 1 }),
+        createReadStream(await requireDisk(pool.driver.volumes.path(pool.spec, refOf(volume))), { end: Number(volume.config['size']) - 1 }),
         createWriteStream(order.target, { mode: 0o600 }),
       );
       return;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { StorageVolume, StorageVolumeBackup, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
-import type { FakeStep } from '@incus/drivers/storage/fake/fake.driver.js';
+import type { FakeStep } from '@incus/drivers/storage/fake/fake-steps.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { BackupSweeper } from '../../volumes/backups/backup-sweeper.js';
 

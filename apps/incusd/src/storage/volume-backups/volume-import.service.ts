@@ -17,16 +17,15 @@ import {
   type NewStorageVolume,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type DescribedVolumeBackup, readVolumeBackupIndex } from '@incus/drivers/image/backup-unpack.js';
-import type { CheckedDisk } from '@incus/drivers/image/disk-check.js';
-import { type ConversionOptions, writeDisk } from '@incus/drivers/image/disk-image.js';
+import { type DescribedVolumeBackup, readVolumeBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
+import type { CheckedDisk } from '@incus/drivers/image/disks/disk-check.js';
+import { type ConversionOptions, writeDisk } from '@incus/drivers/image/disks/disk-image.js';
 import { type ForeignFile, openForeign, plainFileOf, probeForeign } from '@incus/drivers/image/foreign/foreign-file.js';
 import { Staging } from '@incus/drivers/image/foreign/staging.js';
-import { checkIso } from '@incus/drivers/image/iso-check.js';
+import { checkIso } from '@incus/drivers/image/disks/iso-check.js';
 import { copyDisk } from '@incus/drivers/disk/disk-content.js';
 import { diskBytesOf, type VolumeDisk } from '@incus/drivers/disk/disk-file.js';
-import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
-import { isStreaming } from '@incus/drivers/storage/volume-streams.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { stepProgress } from '../../operations/step-progress.js';
@@ -237,15 +236,15 @@ export class VolumeImportService {
     await this.notes.creation(volume, async (undo) => {
       const made = (): void => undo.add('remove the volume', () => removeWithSnapshots({ driver, spec }, ref));
       await fill({
-        create: (content) => driver.createVolume(spec, specOf(volume), signal, content).then(made),
-        createSnapshot: (snapshot, content) => driver.createSnapshot(spec, { ...ref, snapshot }, signal, content),
+        create: (content) => driver.volumes.create(spec, specOf(volume), signal, content).then(made),
+        createSnapshot: (snapshot, content) => driver.snapshots.create(spec, { ...ref, snapshot }, signal, content),
         receive: async (request) => {
-          if (!isStreaming(driver)) throw new Fault('internal', 'The pool has no format of its own');
-          await driver.receiveVolume(spec, specOf(volume), request);
+          if (driver.backups === undefined) throw new Fault('internal', 'The pool has no format of its own');
+          await driver.backups.receive(spec, specOf(volume), request);
           made();
         },
       });
-      await requireCountedSize(this.store, volume, driver.volumePath(spec, ref));
+      await requireCountedSize(this.store, volume, driver.volumes.path(spec, ref));
       await this.store.transaction(async (tx) => {
         await insertStorageVolume(tx, volume);
         const { id: volumeId } = getStorageVolume(tx, volume);

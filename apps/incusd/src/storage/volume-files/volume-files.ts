@@ -39,7 +39,7 @@ export class VolumeFiles implements FileTrees {
     const ref = refOf(volume);
     return {
       isReadOnly: snapshot !== undefined,
-      connect: () => driver.openFiles(spec, snapshot === undefined ? ref : { ...ref, snapshot }),
+      connect: () => driver.volumes.openFiles(spec, snapshot === undefined ? ref : { ...ref, snapshot }),
       announce: (deed, path) => this.events.lifecycle(volumeEvent(undefined, `storage-volume-file-${deed}`, volume, { path })),
     };
   }

@@ -20,9 +20,10 @@ import {
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
-import { withPoolPresets } from '@incus/drivers/storage/volume-config.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import { suitableTypes, type TransferScope, type TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { suitableTypes, type TransferScope } from '@incus/drivers/storage/contract/transfers.js';
+import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandVolumeRefresh } from '../../access/referenced-objects.js';
 import type { MigrationIndex } from '../../volumes/migration/migration-index.js';
@@ -43,7 +44,7 @@ import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js'
 import { snapshotRef, volumeSnapshotEvent } from '../volume-snapshots/volume-snapshot-render.js';
 import { VolumeTurns } from '../volume-turns.js';
 import { isUsedByRunning } from '../volume-users.js';
-import { transferOf, travelTypes } from './volume-travel.js';
+import { travelTypes } from './volume-travel.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { requireCountedSize } from '../counted-size.js';
@@ -81,7 +82,7 @@ export class VolumeSinkService {
     const usable = this.mounts.usable(pool);
     travelTypes(usable, contentType);
     requireShortLists([post.config]);
-    usable.driver.validateVolume('custom', post.config, post.name, contentType);
+    usable.driver.volumes.validate('custom', post.config, post.name, contentType);
     const { target, existing } = await this.store.read((view) => {
       const nodeId = this.mounts.memberId(view);
       getStoragePool(view, nodeId, pool);
@@ -122,13 +123,13 @@ export class VolumeSinkService {
     const ref = refOf(target);
     await this.notes.creation(target, async (undo) => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: false, twice: false, signal };
-      await transferOf(pool).receiveOver(pool.spec, specOf({ ...target, config }), {
+      await pool.driver.transfers.receive(pool.spec, specOf({ ...target, config }), {
         ...order,
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });
       undo.add('remove the volume', () => removeWithSnapshots(pool, ref));
-      await requireCountedSize(this.store, { ...target, config }, pool.driver.volumePath(pool.spec, ref));
+      await requireCountedSize(this.store, { ...target, config }, pool.driver.volumes.path(pool.spec, ref));
       await this.store.transaction(async (tx) => {
         const nodeId = this.mounts.memberId(tx);
         const createdAt = new Date().toISOString();
@@ -167,15 +168,15 @@ export class VolumeSinkService {
     const ref = refOf(target);
     await this.notes.restore(target, async (undo) => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: true, twice: false, signal };
-      undo.add('put the former content back', () => pool.driver.undoRestore(pool.spec, ref));
-      await transferOf(pool).receiveOver(pool.spec, specOf(volume), {
+      undo.add('put the former content back', () => pool.driver.volumes.undoRestore(pool.spec, ref));
+      await pool.driver.transfers.receive(pool.spec, specOf(volume), {
         ...order,
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });
       for (const { name } of snapshots)
-        undo.add('remove a snapshot', () => pool.driver.deleteSnapshot(pool.spec, snapshotRef(target, name)));
-      await requireCountedSize(this.store, volume, pool.driver.volumePath(pool.spec, ref));
+        undo.add('remove a snapshot', () => pool.driver.snapshots.delete(pool.spec, snapshotRef(target, name)));
+      await requireCountedSize(this.store, volume, pool.driver.volumes.path(pool.spec, ref));
       await this.store.transaction(async (tx) => {
         for (const snapshot of snapshots) {
           await insertVolumeSnapshot(tx, { ...snapshot, volumeId: volume.id, ...this.described(target, index, snapshot) });
@@ -183,7 +184,7 @@ export class VolumeSinkService {
         }
       });
     });
-    await pool.driver.finishRestore(pool.spec, ref);
+    await pool.driver.volumes.finishRestore(pool.spec, ref);
     await reconcileVolumeSize(this.store, pool, volume);
   }
 

@@ -6,9 +6,9 @@ import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories
 import type { Store } from '@incus/db/store/store.js';
 import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
-import type { SnapshotRef, VolumeRef } from '@incus/drivers/storage/driver.js';
+import type { SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
-import { suitableTypes } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { suitableTypes } from '@incus/drivers/storage/contract/transfers.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandVolumeFiles } from '../../access/referenced-objects.js';
 import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
@@ -23,7 +23,7 @@ import { PoolMounts } from '../pool-mounts.js';
 import { describeVolume } from '../volume-backups/volume-backup-render.js';
 import { addressOf, type NamedVolume, refOf, requireCustom } from '../volume-names.js';
 import { VolumeTurns } from '../volume-turns.js';
-import { transferOf, travelTypes } from './volume-travel.js';
+import { travelTypes } from './volume-travel.js';
 
 interface Sent {
   readonly volume: StorageVolumeRecord;
@@ -93,7 +93,7 @@ export class VolumeSourceService {
         VolumeSnapshots: config.volume_snapshots.filter(isWanted),
       }),
     });
-    await transferOf(pool).sendOver(pool.spec, from, {
+    await pool.driver.transfers.send(pool.spec, from, {
       channel: peer.fs,
       type: accepted.type,
       snapshots: accepted.snapshots,
@@ -130,7 +130,7 @@ export class VolumeSourceService {
 }
 
 const pathOf = async ({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> =>
-  'snapshot' in from ? driver.reachSnapshot(spec, from) : driver.volumePath(spec, from);
+  'snapshot' in from ? driver.snapshots.activate(spec, from) : driver.volumes.path(spec, from);
 
 /** Of volumes the contract counts nanoseconds where it counts seconds of instances. */
 const NANOSECONDS = 1_000_000;

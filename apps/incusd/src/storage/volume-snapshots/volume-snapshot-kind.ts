@@ -118,22 +118,22 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
 
   async isOnDisk(volume: StorageVolumeRecord, name: string): Promise<boolean> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return (await driver.listSnapshots(spec, refOf(volume))).includes(name);
+    return (await driver.snapshots.list(spec, refOf(volume))).includes(name);
   }
 
   async copy(_caller: Caller | undefined, volume: StorageVolumeRecord, { name }: WantedSnapshot, signal: AbortSignal): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.createSnapshot(spec, snapshotRef(volume, name), signal);
+    await driver.snapshots.create(spec, snapshotRef(volume, name), signal);
   }
 
   async renameCopy(volume: StorageVolumeRecord, name: string, newName: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.renameSnapshot(spec, snapshotRef(volume, name), newName);
+    await driver.snapshots.rename(spec, snapshotRef(volume, name), newName);
   }
 
   async deleteCopy(volume: StorageVolumeRecord, name: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.deleteSnapshot(spec, snapshotRef(volume, name));
+    await driver.snapshots.delete(spec, snapshotRef(volume, name));
   }
 
   expiring(view: View, memberId: number): readonly ExpiringSnapshot[] {

@@ -3,7 +3,7 @@ import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/st
 import type { StorageVolumeSnapshotRecord } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord, VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
-import type { SnapshotRef } from '@incus/drivers/storage/driver.js';
+import type { SnapshotRef } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { diskName, refOf } from '../volume-names.js';

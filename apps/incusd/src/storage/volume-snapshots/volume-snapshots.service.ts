@@ -143,11 +143,11 @@ export class VolumeSnapshotsService {
         this.kind.volume(volume),
         { kind: 'restore' },
         async (undo) => {
-          await driver.restoreSnapshot(spec, ref, caller.signal);
-          undo.add('restore the previous content', () => driver.undoRestore(spec, refOf(volume)));
-          await requireCountedSize(this.store, volume, driver.volumePath(spec, refOf(volume)));
+          await driver.snapshots.restore(spec, ref, caller.signal);
+          undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(volume)));
+          await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
         },
-        () => driver.finishRestore(spec, ref),
+        () => driver.volumes.finishRestore(spec, ref),
       );
       await reconcileVolumeSize(this.store, { driver, spec }, volume);
       await this.store.transaction(async (tx) => {

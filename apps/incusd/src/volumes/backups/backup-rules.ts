@@ -5,7 +5,7 @@ import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { compressionError } from '@incus/drivers/image/image-pack.js';
+import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import type { Operation } from '../../operations/operation.js';
 
 /** Rules for backups of instances and of custom volumes. */

@@ -2,7 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
-import { saveSparse } from '@incus/drivers/image/sparse-file.js';
+import { saveSparse } from '@incus/drivers/image/archive/sparse-file.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationSpec } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';

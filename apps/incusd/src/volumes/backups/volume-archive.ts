@@ -2,11 +2,13 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type BackupIndex, backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
-import { type BackupLayout, packedParts, unpackParts } from '@incus/drivers/image/backup-layout.js';
-import { packBackup } from '@incus/drivers/image/backup-pack.js';
-import { unpackBackupStreams } from '@incus/drivers/image/backup-unpack.js';
-import type { Fill, StorageDriver, VolumeRef } from '@incus/drivers/storage/driver.js';
-import { isStreaming, type ReceiveRequest, requireNoChildren } from '@incus/drivers/storage/volume-streams.js';
+import { type BackupLayout, packedParts, unpackParts } from '@incus/drivers/image/backup/backup-layout.js';
+import { packBackup } from '@incus/drivers/image/backup/backup-pack.js';
+import { unpackBackupStreams } from '@incus/drivers/image/backup/backup-unpack.js';
+import type { Fill, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
+import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import type { UsablePool } from '../usable-pool.js';
 import type { PackOrder } from './backup-kind.js';
 
@@ -24,23 +26,26 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
   const { ref, layout, description } = volume;
   const { snapshots } = volume.index;
   const { compression, target, onProgress, signal } = order;
-  await driver.reachVolume?.(spec, ref);
-  const canStream = snapshots.length === 0 || ((await driver.canStreamSnapshots?.(spec, ref)) ?? true);
-  const optimized = order.optimized && canStream && isStreaming(driver);
-  const index = backupIndexYaml({ ...volume.index, backend: driver.name, pool: spec.name, optimized });
+  await driver.volumes.activate(spec, ref);
+  const canStream = snapshots.length === 0 || (await driver.transfers.canStreamSnapshots(spec, ref));
+  const streams = order.optimized && canStream ? driver.backups : undefined;
+  const index = backupIndexYaml(
+    { ...volume.index, backend: driver.definition.name, pool: spec.name, optimized: streams !== undefined },
+    streams?.hasHeader,
+  );
   const archive = { index, compression, target, onProgress, signal };
-  if (!optimized) {
+  if (streams === undefined) {
     await requireNoChildren({ driver, spec }, ref);
     const trees = [];
     for (const snapshot of snapshots)
-      trees.push(...(await packedParts(layout, await driver.reachSnapshot(spec, { ...ref, snapshot }), snapshot)));
-    trees.push(...(await packedParts(layout, driver.volumePath(spec, ref))));
+      trees.push(...(await packedParts(layout, await driver.snapshots.activate(spec, { ...ref, snapshot }), snapshot)));
+    trees.push(...(await packedParts(layout, driver.volumes.path(spec, ref))));
     return packBackup({ ...archive, config: description, trees });
   }
   const folder = await mkdtemp(`${target}.streams-`);
   try {
     const extraFiles: Record<string, string> = description === undefined ? {} : { 'backup.yaml': description };
-    const files = await driver.sendVolume(spec, ref, { snapshots, extraFiles, folder, signal });
+    const files = await streams.send(spec, ref, { snapshots, extraFiles, folder, signal });
     await packBackup({ ...archive, config: undefined, trees: files.map(({ name, path }) => ({ path, name: `backup/${name}` })) });
   } finally {
     await rm(folder, { recursive: true, force: true });
@@ -89,7 +94,7 @@ export async function unpackVolume(backup: ArrivedBackup, volume: RestoredVolume
 
 /** @throws Fault for streams of a pool of another kind */
 export function checkBackend(backup: { readonly optimized: boolean; readonly backend: string }, driver: StorageDriver): void {
-  if (!backup.optimized || (backup.backend === driver.name && isStreaming(driver))) return;
-  const differs = `${quote(backup.backend)} differs from the target storage pool driver ${quote(driver.name)}`;
+  if (!backup.optimized || (backup.backend === driver.definition.name && driver.backups !== undefined)) return;
+  const differs = `${quote(backup.backend)} differs from the target storage pool driver ${quote(driver.definition.name)}`;
   throw new Fault('internal', `Optimized backup storage driver ${differs}`);
 }

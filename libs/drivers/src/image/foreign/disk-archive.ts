@@ -1,11 +1,11 @@
 /** Tar archives that hold disks: an OVA, or the `disk.raw` of a cloud vendor. */
 import { Fault, invalid } from '@incus/base/fault.js';
-import { normalName } from '../archive-policy.js';
-import { ByteSource } from '../byte-source.js';
-import { corrupt } from '../corrupt-archive.js';
-import { type Block, blocksOf } from '../sparse-file.js';
-import { BLOCK_BYTES, decimal, type SparsePair, type TarEntry } from '../tar-format.js';
-import { TarReader } from '../tar-reader.js';
+import { normalName } from '../archive/archive-policy.js';
+import { ByteSource } from '../archive/byte-source.js';
+import { corrupt } from '../archive/corrupt-archive.js';
+import { type Block, blocksOf } from '../archive/sparse-file.js';
+import { BLOCK_BYTES, decimal, type SparsePair, type TarEntry } from '../archive/tar-format.js';
+import { TarReader } from '../archive/tar-reader.js';
 import type { Staging } from './staging.js';
 
 /** Staged files by their names in the archive. */

@@ -1,13 +1,13 @@
 /** Files that are no image or backup of Incus, but hold disks: plain, compressed, in a tar archive or in an OVA. */
 import { stat } from 'node:fs/promises';
 import { type Fault, invalid } from '@incus/base/fault.js';
-import { openArchive } from '../archive-stream.js';
-import { ByteSource } from '../byte-source.js';
-import { knownPacking } from '../compression.js';
-import { corruptionOf } from '../corrupt-archive.js';
-import { type CheckedDisk, checkDisk } from '../disk-check.js';
-import { diskFormatOf, type FileEnds, hasAt, HEAD_BYTES, isIso, readEnds, SECTOR_BYTES } from '../disk-format.js';
-import { looksLikeRawDisk } from '../partition-table.js';
+import { openArchive } from '../archive/archive-stream.js';
+import { ByteSource } from '../archive/byte-source.js';
+import { knownPacking } from '../archive/compression.js';
+import { corruptionOf } from '../archive/corrupt-archive.js';
+import { type CheckedDisk, checkDisk } from '../disks/disk-check.js';
+import { diskFormatOf, type FileEnds, hasAt, HEAD_BYTES, isIso, readEnds, SECTOR_BYTES } from '../disks/disk-format.js';
+import { looksLikeRawDisk } from '../disks/partition-table.js';
 import { isDiskArchive, isDiskName, isOvfName, unpackDiskArchive } from './disk-archive.js';
 import { readOva } from './ova.js';
 import type { OvfMachine } from './ovf.js';

@@ -6,10 +6,10 @@ import { basename, join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { converted, DISK_BYTES, FORMATS, packOva, rawDisk } from '../../../../../test/fixtures/images/foreign-disks.js';
 import { fileDisk } from '../../disk/disk-file.js';
-import { unpackImage } from '../archive.js';
-import { writeDisk } from '../disk-image.js';
-import { readImageMetadata } from '../image-metadata.js';
-import { type ReceivedImage, receiveImage } from '../image-upload.js';
+import { unpackImage } from '../packing/image-unpack.js';
+import { writeDisk } from '../disks/disk-image.js';
+import { readImageMetadata } from '../packing/image-metadata.js';
+import { type ReceivedImage, receiveImage } from '../packing/image-upload.js';
 import { convertForeign, type ForeignOptions } from './foreign-image.js';
 import { furtherDisksOf } from './further-disks.js';
 

@@ -8,12 +8,12 @@ import { rm, stat, truncate } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
-import type { ImageArchives } from '../archive.js';
-import type { CheckedDisk } from '../disk-check.js';
-import { hasAt, readEnds, SECTOR_BYTES } from '../disk-format.js';
-import { checkQcow2 } from '../qcow2-check.js';
-import type { FileRange } from '../qemu-img.js';
-import { BLOCK_BYTES, parseHeader } from '../tar-format.js';
+import type { ImageArchives } from '../packing/image-unpack.js';
+import type { CheckedDisk } from '../disks/disk-check.js';
+import { hasAt, readEnds, SECTOR_BYTES } from '../disks/disk-format.js';
+import { checkQcow2 } from '../disks/qcow2-check.js';
+import type { FileRange } from '../disks/qemu-img.js';
+import { BLOCK_BYTES, parseHeader } from '../archive/tar-format.js';
 import { DISKS_MAX } from './ovf.js';
 
 export const DISK_LIST = 'further-disks.json';

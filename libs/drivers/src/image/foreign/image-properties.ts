@@ -1,6 +1,6 @@
 /** The properties of an image that is made of a foreign disk. */
-import { installAgent } from '../imported-guest.js';
-import type { PartitionTable } from '../partition-table.js';
+import { installAgent } from './imported-guest.js';
+import type { PartitionTable } from '../disks/partition-table.js';
 import type { OvfMachine } from './ovf.js';
 
 export interface MachineFacts {

@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { unescape } from 'node:querystring';
 import { invalid } from '@incus/base/fault.js';
-import { cutShort } from '../disk-faults.js';
+import { cutShort } from '../disks/disk-faults.js';
 import type { ArchiveFiles } from './disk-archive.js';
 import { type OvfMachine, readOvf } from './ovf.js';
 import type { StagingOptions } from './staging.js';

@@ -3,8 +3,8 @@ import { Fault } from '@incus/base/fault.js';
 import { ovfText } from '../../../../../test/fixtures/images/foreign-disks.js';
 import { holds } from '../../../../../test/simulation/holds.js';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
-import { diskFormatOf } from '../disk-format.js';
-import { partitionTableOf } from '../partition-table.js';
+import { diskFormatOf } from '../disks/disk-format.js';
+import { partitionTableOf } from '../disks/partition-table.js';
 import { type OvfMachine, readOvf } from './ovf.js';
 
 const read = (text: string): Promise<OvfMachine> => readOvf(Buffer.from(text));

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { openArchive } from '../archive-stream.js';
-import { ByteSource } from '../byte-source.js';
-import { overBudget } from '../qemu-img.js';
-import { type Block, blocksOf, writeSparse } from '../sparse-file.js';
+import { openArchive } from '../archive/archive-stream.js';
+import { ByteSource } from '../archive/byte-source.js';
+import { overBudget } from '../disks/qemu-img.js';
+import { type Block, blocksOf, writeSparse } from '../archive/sparse-file.js';
 
 export interface StagingOptions {
   /** An empty directory for intermediate files. The caller removes it. */

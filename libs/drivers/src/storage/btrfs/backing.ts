@@ -7,9 +7,9 @@ import type { Undo } from '@incus/base/undo.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../../host/if-present.js';
 import { mountPointsBelow, unmountBelow } from '../../host/mount.js';
-import { run, runOk } from '../programs.js';
-import type { PoolSpec } from '../driver.js';
-import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../loop-file.js';
+import { run, runOk } from '../programs/programs.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../block/loop-file.js';
 import { createSubvolume, hasNested, isSubvolume, removeSubvolume } from './subvolumes.js';
 
 type Config = Readonly<Record<string, string>>;

@@ -2,14 +2,14 @@ import { chmod, mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'n
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { run, runOk } from '../programs.js';
-import type { ContentCheck } from '../content-check.js';
-import type { PoolSpec, VolumeRef, VolumeSpec } from '../driver.js';
+import { run, runOk } from '../programs/programs.js';
+import type { ContentCheck } from '../layout/content-check.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { writingOnlyIn } from '../transport/enclosure.js';
 import type { Command } from '../transport/stream-programs.js';
-import { isDisk } from '../volume-content.js';
-import type { ReceiveRequest, SendRequest, StreamFile } from '../volume-streams.js';
-import { closeVolume, snapshotPath, snapshotsPath, stagingPath, TRASH, volumePath } from '../volume-layout.js';
+import { isDisk } from '../layout/volume-content.js';
+import type { ReceiveRequest, SendRequest, StreamFile } from '../contract/backups.js';
+import { closeVolume, snapshotPath, snapshotsPath, stagingPath, TRASH, volumePath } from '../layout/volume-layout.js';
 import { headerYaml, parseHeader, streamFileName, type StreamedSubvolume } from './stream-header.js';
 import {
   clearPlace,
@@ -28,7 +28,7 @@ const HEADER = 'optimized_header.yaml';
 /** Writes a volume with its snapshots as send streams, each but the first as the difference to the one before. */
 export async function sendStreams(pool: PoolSpec, volume: VolumeRef, request: SendRequest): Promise<readonly StreamFile[]> {
   const { folder, signal } = request;
-  const staging = stagingPath(pool, 'send');
+  const staging = stagingPath(pool.path, 'send');
   await mkdir(staging, { mode: 0o700 });
   try {
     const header: StreamedSubvolume[] = [];
@@ -117,8 +117,8 @@ export async function receiveInto(
   fetch: Fetch,
 ): Promise<void> {
   const trash = join(pool.path, TRASH);
-  const received = stagingPath(pool, 'receive');
-  const built = stagingPath(pool, 'built');
+  const received = stagingPath(pool.path, 'receive');
+  const built = stagingPath(pool.path, 'built');
   const { snapshots, header, receiver } = what;
   try {
     await createSubvolume(received);

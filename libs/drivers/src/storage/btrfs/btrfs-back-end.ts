@@ -2,16 +2,15 @@ import { chmodSync } from 'node:fs';
 import { readdir, rmdir, statfs } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { anything, isSize, optional } from '@incus/api/values/value-checks.js';
 import type { Undo } from '@incus/base/undo.js';
-import type { PoolResources, PoolSpec } from '../driver.js';
-import { hasLoopFile, isOnLoopFile, requireBlankLoopFile, sourceOf } from '../loop-file.js';
-import { requireNoMounts } from '../foreign-objects.js';
-import { type OnProblem, reporting } from '../programs.js';
-import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
-import type { Copier } from '../tree-copy.js';
-import type { Rules } from '../volume-config.js';
-import { isDirectory, makeFolder, makeFolders, STAGING, TRASH } from '../volume-layout.js';
+import type { PoolResources } from '../contract/pools.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { hasLoopFile, isOnLoopFile, requireBlankLoopFile, sourceOf } from '../block/loop-file.js';
+import { requireNoMounts } from '../trees/foreign-objects.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { isDirectory, makeFolder, makeFolders, STAGING, TRASH } from '../layout/volume-layout.js';
 import {
   createBacking,
   fillConfig,
@@ -27,14 +26,8 @@ import { BtrfsTrees } from './btrfs-trees.js';
 import { Quotas } from './quotas.js';
 import { isSubvolume, removeSubvolume } from './subvolumes.js';
 
-export const BTRFS_POOL_RULES: Rules = { size: optional(isSize), 'btrfs.mount_options': anything };
-
 /** Pools on btrfs: a loop file of our own, a device, or a subvolume of a file system that is there. Trees are subvolumes. */
 export class BtrfsBackEnd implements TreeBackEnd {
-  readonly name = 'btrfs';
-  readonly poolRules = BTRFS_POOL_RULES;
-  readonly volumeRules = {};
-
   /** @param version Of the tools. */
   constructor(
     readonly version: string,

@@ -1,12 +1,12 @@
 import { chmodSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import type { CopySource, PoolSpec } from '../driver.js';
+import type { CopySource, PoolSpec } from '../contract/specs.js';
 import { fileDisk } from '../../disk/disk-file.js';
-import { type Copier, copyVolume } from '../tree-copy.js';
-import { foreignEntry, refuseForeign, requireNoMounts } from '../foreign-objects.js';
-import type { ForeignObject, Trees } from '../trees.js';
-import { sourcePath, stagingPath, TRASH } from '../volume-layout.js';
+import { type Copier, copyVolume } from '../trees/tree-copy.js';
+import { foreignEntry, refuseForeign, requireNoMounts } from '../trees/foreign-objects.js';
+import type { ForeignObject, Trees } from '../trees/trees.js';
+import { sourcePath, stagingPath, TRASH } from '../layout/volume-layout.js';
 import { foreignSubvolume, foreignSubvolumes } from './foreign-subvolumes.js';
 import {
   copySubvolume,
@@ -106,6 +106,6 @@ export class BtrfsTrees implements Trees {
 }
 
 const placeIn = (pool: PoolSpec): { readonly staged: string; readonly trash: string } => ({
-  staged: stagingPath(pool, 'transfer'),
+  staged: stagingPath(pool.path, 'transfer'),
   trash: join(pool.path, TRASH),
 });

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { commandLine } from '../foreign-objects.js';
-import type { ForeignObject } from '../trees.js';
-import { FOLDERS, FORMER } from '../volume-layout.js';
+import { commandLine } from '../trees/foreign-objects.js';
+import type { ForeignObject } from '../trees/trees.js';
+import { FOLDERS, FORMER } from '../layout/volume-layout.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
 import { isSubvolume, nestedSubvolumes } from './subvolumes.js';
 

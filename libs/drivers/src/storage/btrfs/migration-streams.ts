@@ -1,11 +1,11 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../driver.js';
+import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { type Channel, receiveDocument, sendDocument } from '../transport/channel.js';
 import { receiveStream, sendStream } from '../transport/stream-programs.js';
 import type { ReceiveOrder, SendOrder, TransferType } from '../transport/volume-transfer.js';
-import { freeVolumePath, snapshotPath, sourcePath, stagingPath, TRASH } from '../volume-layout.js';
+import { freeVolumePath, snapshotPath, sourcePath, stagingPath, TRASH } from '../layout/volume-layout.js';
 import { freeze, receiveCommand, receiveInto, type Receiver, requireRoots, takeReceived } from './backup-streams.js';
 import { parseHeader, type StreamedSubvolume } from './stream-header.js';
 import { isSubvolume, removeSubvolume } from './subvolumes.js';
@@ -22,7 +22,7 @@ const SENT_NAME = '.migration-send';
 /** Sends a volume with its snapshots as send streams, each but the first as the difference to the one before. */
 export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | SnapshotRef, order: SendOrder): Promise<void> {
   const { channel, type, signal } = order;
-  const staging = stagingPath(pool, 'send');
+  const staging = stagingPath(pool.path, 'send');
   await mkdir(staging, { mode: 0o700 });
   try {
     const frozen: { readonly copy: string; readonly subvolumes: readonly StreamedSubvolume[] }[] = [];

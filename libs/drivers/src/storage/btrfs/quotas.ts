@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { run, runOk } from '../programs.js';
-import type { TreeLimits } from '../tree.driver.js';
+import { run, runOk } from '../programs/programs.js';
+import type { TreeLimits } from '../trees/back-end.js';
 import { rootId } from './subvolumes.js';
 
 const SYSFS = '/sys/fs/btrfs';

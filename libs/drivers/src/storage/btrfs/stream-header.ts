@@ -3,8 +3,8 @@ import { z } from 'zod';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
-import type { VolumeType } from '../driver.js';
-import { streamName } from '../volume-streams.js';
+import type { VolumeType } from '../contract/specs.js';
+import { streamName } from '../contract/backups.js';
 
 /** One subvolume among the streams of a volume, in the contract's form: `optimized_header.yaml`. */
 export interface StreamedSubvolume {

@@ -4,9 +4,9 @@ import { lstat, readdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/if-present.js';
-import { requireNoMounts } from '../foreign-objects.js';
-import { run, runOk } from '../programs.js';
-import { removeTree } from '../tree-removal.js';
+import { requireNoMounts } from '../trees/foreign-objects.js';
+import { run, runOk } from '../programs/programs.js';
+import { removeTree } from '../trees/tree-removal.js';
 
 /** Number of the inode that the root directory of every subvolume has (BTRFS_FIRST_FREE_OBJECTID). */
 const ROOT_INODE = 256;

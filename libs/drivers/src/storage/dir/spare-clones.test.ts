@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { Clock } from '@incus/base/clock.js';
-import type { CopyOptions, Copier } from '../tree-copy.js';
-import { Trash } from '../tree-removal.js';
-import { SpareClones, type UseImage } from './spare-clones.js';
+import type { CopyOptions, Copier } from '../trees/tree-copy.js';
+import { Trash } from '../trees/tree-removal.js';
+import { SpareClones } from './spare-clones.js';
+import type { UseImage } from '../trees/back-end.js';
 
 /** Copies when the test says so; half a copy is there from the start. */
 class SlowCopier implements Copier {

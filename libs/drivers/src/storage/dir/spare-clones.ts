@@ -2,8 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { rename, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '@incus/base/clock.js';
-import type { Copier } from '../tree-copy.js';
-import type { Trash } from '../tree-removal.js';
+import type { ImageSpares, UseImage } from '../trees/back-end.js';
+import type { Copier } from '../trees/tree-copy.js';
+import type { Trash } from '../trees/tree-removal.js';
 
 export interface SpareOptions {
   /** Images of one pool with a spare, at most; the one launched longest ago loses its spare first. 0: no spares. */
@@ -11,9 +12,6 @@ export interface SpareOptions {
   /** Pause after the last launch before a spare is made, in milliseconds: making one must not slow down a burst. */
   readonly quietMs: number;
 }
-
-/** Runs its argument with the path of the unpacked image, which stays there meanwhile. False: there is no such image. */
-export type UseImage = (copy: (path: string) => Promise<void>) => Promise<boolean>;
 
 /** A spare in the making. */
 interface Making {
@@ -38,7 +36,7 @@ const FREE_SHARE_MIN = 0.15;
  * 4. Spares live in the staging folder, which is emptied when the pool is mounted: none survives a crash, and a power
  *    cut cannot leave one with unwritten data.
  */
-export class SpareClones {
+export class SpareClones implements ImageSpares {
   /** Fingerprint → path of the spare; oldest use first. */
   private readonly ready = new Map<string, string>();
   /** Images that shall have a spare; oldest use first, at most `countMax`. */

@@ -1,5 +1,5 @@
-import { commandLine } from '../foreign-objects.js';
-import type { ForeignObject } from '../trees.js';
+import { commandLine } from '../trees/foreign-objects.js';
+import type { ForeignObject } from '../trees/trees.js';
 import type { LogicalVolume } from './logical-volumes.js';
 
 /** The snapshots that `lvremove` removes with a logical volume. Only a thin snapshot of a thin volume outlives its origin. */

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import type { PoolSpec } from '../driver.js';
-import { disksOf } from '../volume-layout.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { disksOf } from '../layout/volume-layout.js';
 import { pathOfName, requireReadableName, volumeNameOf } from './logical-volumes.js';
 
 const pool: PoolSpec = { name: 'fast', driver: 'lvm', config: { 'lvm.vg_name': 'data' }, path: '/pools/fast' };

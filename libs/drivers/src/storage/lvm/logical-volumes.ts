@@ -4,17 +4,17 @@ import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { run, runOk } from '../programs.js';
-import type { PoolSpec, VolumeSpec } from '../driver.js';
-import { settingOf } from '../volume-config.js';
-import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../volume-layout.js';
+import { run, runOk } from '../programs/programs.js';
+import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
+import { settingOf } from '../config/volume-config.js';
+import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../layout/volume-layout.js';
 
 /** Names of logical volumes as the stock daemon makes them, and the commands that deal with them. */
 
 const DEFAULT_THIN_POOL = 'IncusThinPool';
 
 export const groupOf = (pool: PoolSpec): string => pool.config['lvm.vg_name'] || pool.name;
-export const isThin = (pool: PoolSpec): boolean => isTrueOrEmpty(pool.config['lvm.use_thinpool']);
+export const isThin = (pool: Pick<PoolSpec, 'config'>): boolean => isTrueOrEmpty(pool.config['lvm.use_thinpool']);
 export const thinPoolOf = (pool: PoolSpec): string => pool.config['lvm.thinpool_name'] || DEFAULT_THIN_POOL;
 
 export async function lvm(program: string, ...args: readonly string[]): Promise<string> {

@@ -3,13 +3,13 @@ import { rmdir, truncate } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { anything, isBool, isSize, isUint32, optional } from '@incus/api/values/value-checks.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
-import { refuseForeign } from '../foreign-objects.js';
-import { type OnProblem, reporting, runOk } from '../programs.js';
-import type { PoolResources, PoolSpec } from '../driver.js';
+import { refuseForeign } from '../trees/foreign-objects.js';
+import { type OnProblem, reporting, runOk } from '../programs/programs.js';
+import type { PoolResources } from '../contract/pools.js';
+import type { PoolSpec } from '../contract/specs.js';
 import {
   createLoopFile,
   hasLoopFile,
@@ -20,14 +20,13 @@ import {
   requireBlankLoopFile,
   sourceOf,
   wipeDisk,
-} from '../loop-file.js';
-import { removeDiskPlaces, TreesWithDisks } from '../disk-trees.js';
-import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
-import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
-import type { Copier } from '../tree-copy.js';
-import { requireUnchanged, type Rules } from '../volume-config.js';
-import { disksOf, inSnapshots, makeFolders, STAGING } from '../volume-layout.js';
-import { FILE_SYSTEM_RULES } from '../file-systems.js';
+} from '../block/loop-file.js';
+import { removeDiskPlaces, TreesWithDisks } from '../block/disk-trees.js';
+import { type Mountable, removePlace, unmountPlace } from '../block/mounted-places.js';
+import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { requireUnchanged } from '../config/volume-config.js';
+import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-layout.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,
@@ -53,41 +52,16 @@ import { isSharedGroup, type OwnVolume, ownVolumes } from './own-volumes.js';
 
 type Config = Readonly<Record<string, string>>;
 
-export const LVM_POOL_RULES: Rules = {
-  size: optional(isSize),
-  'lvm.metadata_size': optional(isSize),
-  'lvm.thinpool_metadata_size': optional(isSize),
-  'lvm.thinpool_name': anything,
-  'lvm.use_thinpool': optional(isBool),
-  'lvm.vg.force_reuse': optional(isBool),
-  'lvm.vg_name': anything,
-};
-
-export const LVM_VOLUME_RULES: Rules = {
-  ...FILE_SYSTEM_RULES,
-  'lvm.stripes': optional(isUint32),
-  'lvm.stripes.size': optional(isSize),
-};
-
 /** By this the stock daemon knows groups that some pool uses. */
 const USED = 'incus_pool';
 
 /** Pools on LVM: a loop file of our own, a disk, or a volume group that is there. */
 export class LvmBackEnd implements TreeBackEnd {
-  readonly name = 'lvm';
-  readonly poolRules = LVM_POOL_RULES;
-  readonly volumeRules = LVM_VOLUME_RULES;
-
   /** @param version Of tools, library and kernel driver. */
   constructor(
     readonly version: string,
     private readonly copier: Copier,
   ) {}
-
-  /** Without a thin pool, an unpacked image would reserve a whole volume and share none of it. */
-  cachesImages(pool: PoolSpec): boolean {
-    return isThin(pool);
-  }
 
   fill(pool: PoolSpec): Config {
     const { config } = pool;

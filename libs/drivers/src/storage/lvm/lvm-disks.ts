@@ -1,11 +1,11 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { bytesOf } from '../../host/block-device.js';
-import { runOk } from '../programs.js';
-import { isLinked, linkDevice, unlinkDevices } from '../device-links.js';
+import { runOk } from '../programs/programs.js';
+import { isLinked, linkDevice, unlinkDevices } from '../block/device-links.js';
 import { copyDisk } from '../../disk/disk-content.js';
-import { diskAt, type DiskTrees } from '../disk-trees.js';
-import type { VolumeSpec } from '../driver.js';
-import { inSnapshots, storedAt } from '../volume-layout.js';
+import { diskAt, type DiskTrees } from '../block/disk-trees.js';
+import type { VolumeSpec } from '../contract/specs.js';
+import { inSnapshots, storedAt } from '../layout/volume-layout.js';
 import { deviceOf, isActive, isThin, lvm, STRIPE_KEYS, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
 

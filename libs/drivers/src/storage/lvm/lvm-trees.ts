@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
-import { run, runOk } from '../programs.js';
-import type { CopySource, VolumeSpec } from '../driver.js';
+import { run, runOk } from '../programs/programs.js';
+import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import {
   clearRoot,
   copyImage,
@@ -19,14 +19,14 @@ import {
   resizeFileSystem,
   typeOf,
   usedBytesAt,
-} from '../file-systems.js';
-import { isMountPoint, makePlace, mountedType, unmountPlace } from '../mounted-places.js';
-import type { TreeLimits } from '../tree.driver.js';
-import type { Copier } from '../tree-copy.js';
-import { removeTree } from '../tree-removal.js';
-import type { FileTrees, ForeignObject } from '../trees.js';
-import { requireUnchanged } from '../volume-config.js';
-import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../volume-layout.js';
+} from '../block/file-systems.js';
+import { isMountPoint, makePlace, mountedType, unmountPlace } from '../block/mounted-places.js';
+import type { TreeLimits } from '../trees/back-end.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { removeTree } from '../trees/tree-removal.js';
+import type { FileTrees, ForeignObject } from '../trees/trees.js';
+import { requireUnchanged } from '../config/volume-config.js';
+import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../layout/volume-layout.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,
@@ -345,7 +345,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     for (const { name: snapshot, origin } of await listVolumesOf(groupOf(this.pool))) {
       const place = origin === name ? this.stockSnapshotAt(snapshot) : undefined;
       if (place === undefined) continue;
-      const staged = stagingPath(this.pool, 'freed');
+      const staged = stagingPath(this.pool.path, 'freed');
       await this.clone(place, staged, new AbortController().signal);
       await this.discard(place);
       await this.move(staged, place);

@@ -1,20 +1,38 @@
-import { runIfInstalled } from '../programs.js';
-import { TreeDriver, type TreeDriverOptions } from '../tree.driver.js';
-import { TreeCopier } from '../tree-copy.js';
+import { probePrograms } from '../../host/host-check.js';
+import { probeModules } from '../../host/module-check.js';
+import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
+import { probeDriver } from '../programs/driver-probe.js';
+import { runIfInstalled } from '../programs/programs.js';
+import { TreeDriver } from '../tree-driver/tree.driver.js';
+import { TreeCopier } from '../trees/tree-copy.js';
+import { isThin } from './logical-volumes.js';
 import { LvmBackEnd } from './lvm-back-end.js';
+import { LVM_POOL_KEYS, LVM_VOLUME_KEYS } from './lvm-keys.js';
 
-/** Pools on LVM, with the logical volumes of the stock daemon. */
-export class LvmDriver extends TreeDriver {
-  /** @param version Of tools, library and kernel driver. */
-  constructor(version: string, options: TreeDriverOptions) {
-    super(new LvmBackEnd(version, new TreeCopier(options.copier)), options);
-  }
-
-  /** Undefined on a machine without the tools, or whose kernel has no device mapper. */
-  static async probe(options: TreeDriverOptions): Promise<LvmDriver | undefined> {
+/** Pools on LVM, with the same logical volumes as stock Incus. */
+export const LVM: StorageDriverDefinition = {
+  name: 'lvm',
+  remote: false,
+  poolKeys: LVM_POOL_KEYS,
+  volumeKeys: LVM_VOLUME_KEYS,
+  // Without a thin pool, an unpacked image would reserve a whole volume and share none of it.
+  capabilities: (config) => ({ shared: false, cachesImages: isThin({ config }), listsImages: true }),
+  requires: { tools: ['lvm'], module: 'dm-mod' },
+  probes: (use) => ({
+    lvm: () => probeDriver(use, ['lvm'], ['dm_mod', 'BLK_DEV_DM', 'LVM pools']),
+    'lvm-thin': async () => {
+      const tools = await probePrograms(['thin_check'], 'Thin LVM pools');
+      return tools.status === 'ok' ? probeModules([['dm_thin_pool', 'DM_THIN_PROVISIONING', 'thin LVM pools']]) : tools;
+    },
+  }),
+  load: async (options) => {
     const answer = await runIfInstalled(['lvm', 'version'], options.onProblem);
     const versions = [...(answer?.stdout ?? '').matchAll(/ version:\s+(.+)$/gm)].map(([, version]) => version);
-    // Without device mapper there is no version of its driver.
-    return versions.length < 3 ? undefined : new LvmDriver(versions.join(' / '), options);
-  }
-}
+    // The third version is that of the kernel's device mapper.
+    return versions.length < 3 ? undefined : lvmDriver(versions.join(' / '), options);
+  },
+};
+
+/** @param version The versions of the tools, the library and the kernel driver. */
+export const lvmDriver = (version: string, options: DriverOptions): TreeDriver =>
+  new TreeDriver(LVM, new LvmBackEnd(version, new TreeCopier(options.copier)), options);

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { PoolSpec, VolumeContent } from '../driver.js';
+import type { PoolSpec, VolumeContent } from '../contract/specs.js';
 import { ownVolumes } from './own-volumes.js';
 
 const IMAGE = `images_${'a'.repeat(64)}`;

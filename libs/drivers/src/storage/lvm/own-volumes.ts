@@ -1,7 +1,7 @@
 import { join, relative } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { PoolSpec, VolumeSpec } from '../driver.js';
-import { disksOf, FOLDERS, FORMER, STAGING, storedAt } from '../volume-layout.js';
+import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
+import { disksOf, FOLDERS, FORMER, STAGING, storedAt } from '../layout/volume-layout.js';
 import { DISK, hasOtherOwner, HOLDS_FILES, isThin, type LogicalVolume, ownerOf, pathOfName, thinPoolOf } from './logical-volumes.js';
 
 /** A logical volume that belongs to a pool. */

@@ -1,4 +1,3 @@
-import type { PoolSpec, SnapshotRef, StorageDriver, VolumeRef, VolumeSpec } from '../driver.js';
 import type { Channel } from './channel.js';
 
 /**
@@ -55,40 +54,8 @@ export interface ReceiveOrder extends TransferOrder {
   readonly twice: boolean;
 }
 
-/** Optional ability: volumes go to other pools over a connection, wherever those are. */
-export interface TransferableVolumes {
-  /** Best first. */
-  transferTypes(pool: PoolSpec): readonly TransferType[];
-  sendOver(pool: PoolSpec, from: VolumeRef | SnapshotRef, order: SendOrder): Promise<void>;
-  /**
-   * Makes the volume and its snapshots, whole or not at all, whatever the sender does.
-   * @throws Fault `conflict` when there is one already, `invalid` for what is no volume
-   */
-  receiveOver(pool: PoolSpec, volume: VolumeSpec, order: ReceiveOrder): Promise<void>;
-}
-
-export const isTransferable = (driver: StorageDriver): driver is StorageDriver & TransferableVolumes => 'sendOver' in driver;
-
-export interface TransferScope {
-  /** This side has the volume and is refreshed. */
-  readonly refresh: boolean;
-  /** The source has snapshots, and they are part of the transfer. */
-  readonly withSnapshots: boolean;
-}
-
-/** Leaves out the streams that cannot do this transfer. A refresh without snapshots has no base for a difference. */
-export async function suitableTypes(
-  { driver, spec }: { readonly driver: StorageDriver; readonly spec: PoolSpec },
-  volume: VolumeRef,
-  types: readonly TransferType[],
-  { refresh, withSnapshots }: TransferScope,
-): Promise<readonly TransferType[]> {
-  const canStream = withSnapshots ? ((await driver.canStreamSnapshots?.(spec, volume)) ?? true) : !refresh;
-  return types.filter(({ method }) => !isStream(method) || (canStream && (!refresh || method === 'zfs')));
-}
-
 /** What an rsync of ours can; `compress` unless the pool forbids it. */
-export function rsyncType(pool: PoolSpec): TransferType {
+export function rsyncType(pool: { readonly config: Readonly<Record<string, string>> }): TransferType {
   const isOff = ['false', '0', 'no', 'off'].includes((pool.config['rsync.compression'] ?? '').toLowerCase());
   return { method: 'rsync', features: isOff ? ['xattrs', 'delete', 'bidirectional'] : ['xattrs', 'delete', 'compress', 'bidirectional'] };
 }

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import type { PoolSpec } from '../driver.js';
-import { disksOf } from '../volume-layout.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { disksOf } from '../layout/volume-layout.js';
 import { isBuried, isGuestDisk, keptAs, pathOf } from './datasets.js';
 import { findOwn } from './own-snapshots.js';
 

@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { dirname, join, relative, sep } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { run, runOk } from '../programs.js';
-import type { PoolSpec } from '../driver.js';
-import { IMAGE_NAME } from '../image-cache.js';
-import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../volume-layout.js';
+import { run, runOk } from '../programs/programs.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { IMAGE_NAME } from '../trees/image-cache.js';
+import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../layout/volume-layout.js';
 
 /** Names of datasets as the stock daemon makes them, and the few questions that are asked about them. */
 

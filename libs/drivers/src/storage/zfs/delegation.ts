@@ -2,8 +2,8 @@ import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { getSystemErrorName, promisify } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
-import type { PoolSpec } from '../driver.js';
-import { run } from '../programs.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { run } from '../programs/programs.js';
 import { datasetPart, labelPart, lines, listBelow, property, rootOf, zfs } from './datasets.js';
 import { ownProperties } from './properties.js';
 

@@ -1,7 +1,7 @@
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import type { PoolSpec } from '../driver.js';
-import { commandLine } from '../foreign-objects.js';
-import { run } from '../programs.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { commandLine } from '../trees/foreign-objects.js';
+import { run } from '../programs/programs.js';
 import { datasetPart, lines, property, rootOf, zfs } from './datasets.js';
 
 /**

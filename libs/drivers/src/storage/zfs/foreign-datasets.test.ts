@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { PoolSpec } from '../driver.js';
+import type { PoolSpec } from '../contract/specs.js';
 import type { Dataset } from './datasets.js';
 import { describeForeign, foreignIn } from './foreign-datasets.js';
 

@@ -1,9 +1,9 @@
 import { dirname } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
-import type { PoolSpec } from '../driver.js';
-import { commandLine } from '../foreign-objects.js';
-import type { ForeignObject } from '../trees.js';
-import { CONTENT_FOLDERS, disksOf, FOLDERS, STAGING } from '../volume-layout.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { commandLine } from '../trees/foreign-objects.js';
+import type { ForeignObject } from '../trees/trees.js';
+import { CONTENT_FOLDERS, disksOf, FOLDERS, STAGING } from '../layout/volume-layout.js';
 import {
   type Dataset,
   datasetPart,

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
-import { run } from '../programs.js';
-import type { SnapshotRef, VolumeType } from '../driver.js';
-import { FOLDERS } from '../volume-layout.js';
+import { run } from '../programs/programs.js';
+import type { SnapshotRef, VolumeType } from '../contract/specs.js';
+import { FOLDERS } from '../layout/volume-layout.js';
 import { type Dataset, KEPT_SNAPSHOT, listBelow, zfs } from './datasets.js';
 
 /** A snapshot that is a dataset of its own, which other servers do not look for. */

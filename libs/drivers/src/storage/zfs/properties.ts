@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import { run } from '../programs.js';
-import { tooSmall } from '../volume-config.js';
+import { run } from '../programs/programs.js';
+import { tooSmall } from '../config/volume-config.js';
 import { CONTENT_TYPE, lines, property, zfs } from './datasets.js';
 
 /** Properties that the driver sets itself, or that a clone cannot be given. */

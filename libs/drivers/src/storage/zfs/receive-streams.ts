@@ -2,15 +2,15 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { diskBytesIn } from '../../disk/disk-file.js';
-import type { VolumeSpec } from '../driver.js';
-import { checkLayout } from '../layout-check.js';
-import { makePlace, removePlace } from '../mounted-places.js';
+import type { VolumeSpec } from '../contract/specs.js';
+import { checkLayout } from '../layout/layout-check.js';
+import { makePlace, removePlace } from '../block/mounted-places.js';
 import type { Command } from '../transport/stream-programs.js';
-import { presentVolume } from '../transport/tree-transfer.js';
-import { limitTo } from '../tree.driver.js';
-import type { TreeSnapshots } from '../tree-snapshots.js';
-import { isDisk } from '../volume-content.js';
-import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../volume-layout.js';
+import { presentVolume } from '../layout/volume-layout.js';
+import { limitTo } from '../trees/back-end.js';
+import type { TreeRestores } from '../tree-driver/tree-restores.js';
+import { isDisk } from '../layout/volume-content.js';
+import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../layout/volume-layout.js';
 import { datasetPart, firstOf, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
 import { dropKeyLocations } from './encryption.js';
 import { type Part, partsOf, type StreamId } from './send-streams.js';
@@ -36,14 +36,14 @@ export interface ReceivePlan {
  */
 export async function receiveStreams(
   pool: ZfsPool,
-  restores: TreeSnapshots,
+  restores: TreeRestores,
   admit: (staged: string) => Promise<void>,
   volume: VolumeSpec,
   plan: ReceivePlan,
 ): Promise<void> {
   const { spec, trees } = pool;
   const target = plan.refresh ? await presentVolume(spec, volume) : freeVolumePath(spec, volume);
-  const staged = stagingPath(spec, 'receive');
+  const staged = stagingPath(spec.path, 'receive');
   const pathOf = (snapshot: string): string => snapshotPath(spec, { ...volume, snapshot });
   const kept = [...new Set([...plan.wanted, ...plan.snapshots.filter((snapshot) => plan.refresh && existsSync(pathOf(snapshot)))])];
   const [places, parts] = [kept.map(pathOf), partsOf(pool, volume)];
@@ -94,7 +94,7 @@ async function checkPart({ isDisk }: Part, dataset: string, kept: readonly strin
 
 /** ZFS snapshots cannot be changed. Their device nodes are removed when one of them is restored or copied. */
 async function checkSnapshots({ spec, files }: ZfsPool, staged: string, volume: VolumeSpec, snapshots: readonly string[]): Promise<void> {
-  const place = stagingPath(spec, 'check');
+  const place = stagingPath(spec.path, 'check');
   for (const snapshot of snapshots) {
     try {
       await files.mountDataset(`${files.find(staged)}@${snapshotName(snapshot)}`, place);

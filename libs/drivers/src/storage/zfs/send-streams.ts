@@ -1,6 +1,6 @@
-import type { SnapshotRef, VolumeRef } from '../driver.js';
+import type { SnapshotRef, VolumeRef } from '../contract/specs.js';
 import type { Command } from '../transport/stream-programs.js';
-import { sourcePath, stagingPath } from '../volume-layout.js';
+import { sourcePath, stagingPath } from '../layout/volume-layout.js';
 import { datasetPart, labelPart, listBelow, SNAPSHOT, snapshotName } from './datasets.js';
 import type { StreamHeader } from './stream-header.js';
 import { sendCommand, transferDataset } from './transfer.js';
@@ -79,7 +79,7 @@ export async function withStreams(
     await part.trees.withSnapshot(place, async (last) => {
       if (!(await part.trees.hasChildren(place))) return collect(rest, [...streams, ...chain(part, last, compress ? ['-c', '-L'] : [])]);
       // A recursive stream of a clone needs the clone's origin at the target, so an independent copy is sent.
-      const copy = part.trees.find(stagingPath(pool.spec, 'send'));
+      const copy = part.trees.find(stagingPath(pool.spec.path, 'send'));
       try {
         await transferDataset(last, copy, signal, { labels: [...snapshots, ...(base === undefined ? [] : [base])].map(snapshotName) });
         await collect(rest, [...streams, ...chain(part, `${copy}@${labelPart(last)}`, ['-R', '-w', '--skip-missing'])]);

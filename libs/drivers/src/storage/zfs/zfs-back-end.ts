@@ -3,14 +3,15 @@ import { rmdir, truncate } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { anything, type Check, isBool, isSize, optional } from '@incus/api/values/value-checks.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
+import { invariant } from '@incus/base/invariant.js';
 import type { Undo } from '@incus/base/undo.js';
 import { numberOf } from '../../host/block-device.js';
-import { refuseForeign } from '../foreign-objects.js';
-import { type OnProblem, reporting, run, runOk } from '../programs.js';
-import type { ForeignObject } from '../trees.js';
-import type { PoolResources, PoolSpec, SnapshotRef, VolumeSpec } from '../driver.js';
+import { refuseForeign } from '../trees/foreign-objects.js';
+import { type OnProblem, reporting, run, runOk } from '../programs/programs.js';
+import type { ForeignObject } from '../trees/trees.js';
+import type { PoolResources } from '../contract/pools.js';
+import type { PoolSpec, SnapshotRef, VolumeSpec } from '../contract/specs.js';
 import {
   createLoopFile,
   daemonFolder,
@@ -22,15 +23,16 @@ import {
   requireBlankLoopFile,
   sourceOf,
   wipeDisk,
-} from '../loop-file.js';
-import { removeDiskPlaces, TreesWithDisks } from '../disk-trees.js';
-import { FILE_SYSTEM_RULES, fileSystemOf } from '../file-systems.js';
-import type { ImageVariant } from '../image-cache.js';
-import { type Mountable, removePlace, unmountPlace } from '../mounted-places.js';
-import type { MountedTrees, TreeBackEnd } from '../tree.driver.js';
-import type { Copier } from '../tree-copy.js';
-import { requireUnchanged, type Rules, settingOf } from '../volume-config.js';
-import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt } from '../volume-layout.js';
+} from '../block/loop-file.js';
+import { removeDiskPlaces, TreesWithDisks } from '../block/disk-trees.js';
+import { fileSystemOf } from '../block/file-systems.js';
+import type { ImageVariant } from '../trees/image-cache.js';
+import { type Mountable, removePlace, unmountPlace } from '../block/mounted-places.js';
+import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { requireUnchanged, settingOf } from '../config/volume-config.js';
+import { isDisk } from '../layout/volume-content.js';
+import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt, volumePath } from '../layout/volume-layout.js';
 import {
   contentTypesOf,
   COPY_SNAPSHOT,
@@ -58,34 +60,6 @@ import { deviceOf } from './zvols.js';
 
 type Config = Readonly<Record<string, string>>;
 
-const MIN_BLOCK_BYTES = 512;
-const MAX_BLOCK_BYTES = 16 * 1024 ** 2;
-
-const isBlockSize: Check = (value) => {
-  const bytes = parseByteSize(value);
-  const isPower = bytes > 0 && Number.isInteger(Math.log2(bytes));
-  return isPower && bytes >= MIN_BLOCK_BYTES && bytes <= MAX_BLOCK_BYTES
-    ? undefined
-    : 'Value should be between 512B and 16MiB, and be power of 2';
-};
-
-export const ZFS_POOL_RULES: Rules = {
-  size: optional(isSize),
-  'zfs.clone_copy': optional((value) => (value === 'rebase' ? undefined : isBool(value))),
-  'zfs.export': optional(isBool),
-  'zfs.pool_name': anything,
-};
-
-export const ZFS_VOLUME_RULES: Rules = {
-  ...FILE_SYSTEM_RULES,
-  'zfs.block_mode': optional(isBool),
-  'zfs.blocksize': optional(isSize, isBlockSize),
-  'zfs.delegate': optional(isBool),
-  'zfs.remove_snapshots': optional(isBool),
-  'zfs.reserve_space': optional(isBool),
-  'zfs.use_refquota': optional(isBool),
-};
-
 /** On the root of every pool of ours: what has it may be removed with the pool. */
 const OWNER = 'incus-ts:pool';
 /** What containers need of their file system. */
@@ -103,12 +77,14 @@ export interface ZfsPool extends MountedTrees {
 /** The pools that are mounted in this process, by path. */
 export const mountedPools = new Map<string, ZfsPool>();
 
+export function mountedPool(pool: PoolSpec): ZfsPool {
+  const mounted = mountedPools.get(pool.path);
+  invariant(mounted !== undefined, 'an open pool is mounted');
+  return mounted;
+}
+
 /** Pools on ZFS: a loop file of our own, disks, or a zpool or dataset that is there. */
 export class ZfsBackEnd implements TreeBackEnd {
-  readonly name = 'zfs';
-  readonly poolRules = ZFS_POOL_RULES;
-  readonly volumeRules = ZFS_VOLUME_RULES;
-
   /** @param version Of the kernel module. */
   constructor(
     readonly version: string,
@@ -118,6 +94,19 @@ export class ZfsBackEnd implements TreeBackEnd {
   imageVariant(pool: PoolSpec, volume: VolumeSpec): ImageVariant | undefined {
     const name = fileSystemOf(pool, volume);
     return isBlockMode(volume) ? { name, config: { 'zfs.block_mode': 'true', 'block.filesystem': name } } : undefined;
+  }
+
+  async delegate(pool: PoolSpec, volume: VolumeSpec): Promise<string | undefined> {
+    if (!isTrue(volume.config['zfs.delegate']) || isDisk(volume)) return undefined;
+    const [{ files }, path] = [mountedPool(pool), volumePath(pool, volume)];
+    if ((await files.deviceAt(path)) !== undefined) return undefined;
+    if (!canDelegate(this.version)) throw invalid(`zfs.delegate needs ZFS 2.2 or later; this server has ${this.version}`);
+    await files.delegate([files.find(path)]);
+    return files.find(path);
+  }
+
+  async hasChildren(pool: PoolSpec, path: string): Promise<boolean> {
+    return mountedPool(pool).files.hasChildren(path);
   }
 
   fill(pool: PoolSpec): Config {
@@ -251,7 +240,7 @@ export class ZfsBackEnd implements TreeBackEnd {
 const SNAPSHOT_FOLDERS = Object.values(FOLDERS).map((folder) => `${folder}-snapshots`);
 
 /** @param version Of the kernel module. */
-export const canDelegate = (version: string): boolean => !/^(0\.|2\.[01]\.)/.test(version);
+const canDelegate = (version: string): boolean => !/^(0\.|2\.[01]\.)/.test(version);
 
 /** Delegated volumes with children that are not zoned, as a stock server leaves them. */
 function unzonedParents(pool: PoolSpec, found: readonly Dataset[]): string[] {

@@ -1,7 +1,7 @@
 import { isTrue } from '@incus/api/values/go-text.js';
 import { bytesOf } from '../../host/block-device.js';
-import { runOk } from '../programs.js';
-import type { VolumeSpec } from '../driver.js';
+import { runOk } from '../programs/programs.js';
+import type { VolumeSpec } from '../contract/specs.js';
 import {
   clearRoot,
   copyImage,
@@ -13,10 +13,10 @@ import {
   mountOptionsOf,
   renumber,
   resizeFileSystem,
-} from '../file-systems.js';
-import { isMountPoint, makePlace } from '../mounted-places.js';
-import { isDisk } from '../volume-content.js';
-import { inSnapshots, stagingPath, storedAt } from '../volume-layout.js';
+} from '../block/file-systems.js';
+import { isMountPoint, makePlace } from '../block/mounted-places.js';
+import { isDisk } from '../layout/volume-content.js';
+import { inSnapshots, stagingPath, storedAt } from '../layout/volume-layout.js';
 import { CONTENT_TYPE, type Dataset, datasetPart, property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, resizeZvol, roundedSize, showZvol } from './zvols.js';
@@ -104,7 +104,7 @@ export class ZfsFiles extends ZfsTrees {
     const isSealed = name.includes('@') || (inSnapshots(this.pool, path) && (await property(name, 'readonly')) === 'on');
     if (!isSealed) return mountDevice(await showZvol(name), path, mountOptionsOf(this.pool, volume));
     await this.hide(path);
-    const view = this.datasetOf(stagingPath(this.pool, 'view'));
+    const view = this.datasetOf(stagingPath(this.pool.path, 'view'));
     const clone = async (snapshot: string): Promise<void> => void (await zfs('clone', '-p', ...AS_FILE_SYSTEM, snapshot, view));
     await (name.includes('@') ? clone(name) : this.withSnapshot(path, clone));
     this.views.set(path, view);

@@ -1,12 +1,12 @@
 import { isTrue } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run } from '../programs.js';
-import type { PoolSpec, VolumeSpec } from '../driver.js';
-import { mountOptionsOf, remountDevice } from '../file-systems.js';
-import type { TreeLimits } from '../tree.driver.js';
-import { isChanged, requireUnchanged, settingOf, tooSmall } from '../volume-config.js';
-import { inSnapshots, storedAt } from '../volume-layout.js';
+import { run } from '../programs/programs.js';
+import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
+import { mountOptionsOf, remountDevice } from '../block/file-systems.js';
+import type { TreeLimits } from '../trees/back-end.js';
+import { isChanged, requireUnchanged, settingOf, tooSmall } from '../config/volume-config.js';
+import { inSnapshots, storedAt } from '../layout/volume-layout.js';
 import { property, zfs } from './datasets.js';
 import { isBlockMode, type ZfsFiles } from './zfs-files.js';
 import { reserveZvol } from './zvols.js';

@@ -6,15 +6,15 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { mountFileSystem } from '../../host/mount.js';
-import { commandLine, namesOf } from '../foreign-objects.js';
-import { type OnProblem, run } from '../programs.js';
-import type { CopySource, VolumeSpec } from '../driver.js';
-import { isMountPoint, makePlace, removePlace, unmountPlace } from '../mounted-places.js';
-import type { Copier } from '../tree-copy.js';
-import { removeTree } from '../tree-removal.js';
-import type { FileTrees, ForeignObject, ForeignSearch } from '../trees.js';
-import { settingOf } from '../volume-config.js';
-import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../volume-layout.js';
+import { commandLine, namesOf } from '../trees/foreign-objects.js';
+import { type OnProblem, run } from '../programs/programs.js';
+import type { CopySource, VolumeSpec } from '../contract/specs.js';
+import { isMountPoint, makePlace, removePlace, unmountPlace } from '../block/mounted-places.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { removeTree } from '../trees/tree-removal.js';
+import type { FileTrees, ForeignObject, ForeignSearch } from '../trees/trees.js';
+import { settingOf } from '../config/volume-config.js';
+import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../layout/volume-layout.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,

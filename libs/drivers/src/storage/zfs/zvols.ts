@@ -8,8 +8,8 @@ import { Fault } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
 import { ifPresent } from '../../host/if-present.js';
 import { run } from '../../host/process.js';
-import type { PoolSpec, VolumeSpec } from '../driver.js';
-import { settingOf } from '../volume-config.js';
+import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
+import { settingOf } from '../config/volume-config.js';
 import { lines, property, zfs } from './datasets.js';
 import { loadKey } from './encryption.js';
 

@@ -1,5 +1,5 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import type { ConfinedTree } from '../../../image/confined-tree.js';
+import type { ConfinedTree } from '../../../image/archive/confined-tree.js';
 
 /** A self-signed certificate and its key, in PEM. */
 export interface KeyPair {

@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
-import { ConfinedTree } from '../../../image/confined-tree.js';
+import { ConfinedTree } from '../../../image/archive/confined-tree.js';
 import type { ExecRequest } from '../../sessions.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { filesOf, whyNoAgent, writeAgentDirectory } from './agent-folder.js';

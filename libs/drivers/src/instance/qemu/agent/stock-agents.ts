@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { EVERYDAY, Fault } from '@incus/base/fault.js';
 import { allEnded } from '../../../host/all-ended.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
-import { ConfinedTree } from '../../../image/confined-tree.js';
+import { ConfinedTree } from '../../../image/archive/confined-tree.js';
 import type { InstanceRef } from '../../driver.js';
 import type { GuestEvent, GuestServing } from '../../capabilities/guest-connections.js';
 import type { InstanceFigures } from '../../capabilities/measuring.js';

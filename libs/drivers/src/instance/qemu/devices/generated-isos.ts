@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifInstalled } from '../../../host/if-present.js';
 import { run } from '../../../host/process.js';
-import { isImportedGuest } from '../../../image/imported-guest.js';
+import { isImportedGuest } from '../../../image/foreign/imported-guest.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 
 /** Programs that write ISO images and take the same options. */

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { detectDiskFormatSync } from '../../../image/disk-format.js';
+import { detectDiskFormatSync } from '../../../image/disks/disk-format.js';
 import type { DiskSpec } from '../../spec/disk.js';
 
 /**

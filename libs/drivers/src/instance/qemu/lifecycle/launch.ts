@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { isPresent } from '../../../host/if-present.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
-import { AGENT_TEMPLATES } from '../../../image/templates.js';
+import { AGENT_TEMPLATES } from '../../../image/template/templates.js';
 import type { InstanceHandle } from '../../driver.js';
 import type { LiveConnect } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';

@@ -1,0 +1,196 @@
+import { createReadStream, readFileSync } from 'node:fs';
+import { chmod, chown, stat } from 'node:fs/promises';
+import type { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
+import { invalid, messageOf } from '@incus/base/fault.js';
+import { NOBODY, startReader } from '../../host/process.js';
+import { detectPacking } from './compression.js';
+import { corrupt } from './corrupt-archive.js';
+
+/** An image file as an uncompressed tar stream. */
+export interface ArchiveStream {
+  readonly tar: AsyncIterable<Buffer>;
+  /** Bytes of the packed file taken so far; 0 while that cannot be told (squashfs). */
+  packedBytesRead(): number;
+  /**
+   * After the last byte was read: whether the unpacking program was content, too.
+   * @throws Fault `invalid` with what it said
+   */
+  finish(): Promise<void>;
+  /** Ends everything at once. Safe to repeat, and after {@link finish}. */
+  close(): void;
+}
+
+const SAID_BYTES_MAX = 2000;
+const PADDING_BYTES_MAX = 64 * 1024 * 1024;
+/** Read, unpacked and written at once: trips between threads and programs cost more than small pieces save. */
+const CHUNK_BYTES = 256 * 1024;
+/** How far a program is gets asked at most this often. */
+const POSITION_INTERVAL_MS = 100;
+/**
+ * squashfs needs random access, so the program opens its standard input anew; the option keeps the root's own attributes.
+ * Sockets, which no tar archive can hold, are left out: nobody listens on those of an image.
+ */
+const SQUASHFS_READER = ['sqfs2tar', '--root-becomes', '.', '/proc/self/fd/0'] as const;
+
+/** @throws Fault `invalid` for a format that holds no files; `internal` when the program for it is missing */
+export async function openArchive(file: string): Promise<ArchiveStream> {
+  const packing = await detectPacking(file);
+  if (packing.content === 'disk') throw invalid(`Unsupported image format: ${packing.extension}`);
+  if (packing.content === 'squashfs') {
+    await letNobodyRead(file);
+    return throughProgram(SQUASHFS_READER, file);
+  }
+  if (packing.decompressor === undefined) return plainTar(file);
+  // Takes a quarter of the time of others, but need not be installed.
+  if (packing.extension === '.tar.gz') return throughIgzip(file);
+  return throughProgram(packing.decompressor, file);
+}
+
+/** What opens a file anew needs rights to it. Folders that only root may enter keep everybody else out. */
+export async function letNobodyRead(file: string): Promise<void> {
+  if (process.getuid?.() !== 0) return;
+  await chown(file, 0, NOBODY);
+  await chmod(file, 0o640);
+}
+
+async function throughIgzip(file: string): Promise<ArchiveStream> {
+  try {
+    return await throughProgram(['igzip', '-dc'], file);
+  } catch (error) {
+    // A missing program gives EACCES when the PATH has a directory that nobody but root may search.
+    const { code = '' } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)) return gunzipped(file);
+    throw error;
+  }
+}
+
+function plainTar(file: string): ArchiveStream {
+  const tar = createReadStream(file, { highWaterMark: CHUNK_BYTES });
+  return { tar, packedBytesRead: () => tar.bytesRead, finish: () => Promise.resolve(), close: () => tar.destroy() };
+}
+
+/** Unpacked by a thread of this process, which is faster than gzip itself. */
+function gunzipped(file: string): ArchiveStream {
+  const source = createReadStream(file, { highWaterMark: CHUNK_BYTES });
+  const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
+  // Whoever reads what comes out learns of failures there.
+  pipeline(source, gunzip).catch(() => undefined);
+  const tar = judged(gunzip);
+  return {
+    tar,
+    packedBytesRead: () => source.bytesRead,
+    finish: () => drain(tar),
+    close: () => {
+      source.destroy();
+      gunzip.destroy();
+    },
+  };
+}
+
+async function* judged(gunzip: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  try {
+    yield* gunzip;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw code?.startsWith('Z_') === true ? corrupt(`${messageOf(error)}`) : error;
+  }
+}
+
+async function throughProgram(argv: readonly [string, ...string[]], file: string): Promise<ArchiveStream> {
+  const { size } = await stat(file);
+  const program = await startReader(argv, file);
+  let said = '';
+  program.stderr.on('data', (chunk: Buffer) => {
+    if (said.length < SAID_BYTES_MAX) said += chunk.toString('utf8');
+  });
+  let isFinished = false;
+  const position = inputPosition(program.pid);
+  return {
+    tar: program.stdout,
+    packedBytesRead: () => (isFinished ? size : position()),
+    finish: async () => {
+      await drain(program.stdout);
+      const status = await program.exited;
+      if (status !== 0) throw corrupt(`${said.trim().slice(0, SAID_BYTES_MAX) || `exit status ${status}`}`);
+      isFinished = true;
+    },
+    close: () => {
+      program.kill('SIGKILL');
+      program.stdout.destroy();
+    },
+  };
+}
+
+/** How far a program has read its standard input, in bytes. */
+function inputPosition(pid: number): () => number {
+  let [bytes, askedAtMs] = [0, performance.now()];
+  return () => {
+    if (performance.now() - askedAtMs < POSITION_INTERVAL_MS) return bytes;
+    askedAtMs = performance.now();
+    try {
+      bytes = Number(/^pos:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/0`, 'latin1'))?.[1] ?? bytes);
+    } catch (error) {
+      // The program has ended, or is not ours to inspect once it runs as nobody. Its exit status is checked separately.
+      if (!['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    }
+    return bytes;
+  };
+}
+
+/** Archives are padded with zeros, usually to 10 KiB. A program only ends once somebody took them. */
+async function drain(stream: AsyncIterable<Buffer>): Promise<void> {
+  let left = PADDING_BYTES_MAX;
+  for await (const chunk of stream) {
+    left -= chunk.length;
+    if (left < 0) throw corrupt('it does not end');
+  }
+}
+
+/** Puts pieces together and writes them with back-pressure. */
+export class GatheringWriter {
+  private pieces: Buffer[] = [];
+  private bytes = 0;
+
+  constructor(private readonly stream: Writable) {}
+
+  /** @throws Error when the reader is gone */
+  async write(piece: Buffer): Promise<void> {
+    this.pieces.push(piece);
+    this.bytes += piece.length;
+    if (this.bytes >= CHUNK_BYTES) await this.flush();
+  }
+
+  /** Writes what is left and closes the stream. @throws Error when the reader is gone */
+  async end(): Promise<void> {
+    await this.flush();
+    this.stream.end();
+  }
+
+  private async flush(): Promise<void> {
+    const chunk = Buffer.concat(this.pieces, this.bytes);
+    this.pieces = [];
+    this.bytes = 0;
+    await writeTo(this.stream, chunk);
+  }
+}
+
+/** Writes with back-pressure. @throws Error when the reader is gone */
+export async function writeTo(stream: Writable, chunk: Buffer): Promise<void> {
+  if (chunk.length === 0) return;
+  if (stream.destroyed) throw new Error('The reader is gone');
+  if (stream.write(chunk)) return;
+  await new Promise<void>((resolve, reject) => {
+    const settle = (failure?: Error): void => {
+      stream.removeListener('drain', drained);
+      stream.removeListener('close', closed);
+      if (failure === undefined) resolve();
+      else reject(failure);
+    };
+    const drained = (): void => settle();
+    const closed = (): void => settle(new Error('The reader is gone'));
+    stream.once('drain', drained);
+    stream.once('close', closed);
+  });
+}

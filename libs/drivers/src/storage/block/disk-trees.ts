@@ -1,0 +1,417 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cp, open, readdir } from 'node:fs/promises';
+import { basename, dirname, join, relative } from 'node:path';
+import { invalid } from '@incus/base/fault.js';
+import { bytesOf } from '../../host/block-device.js';
+import { DamagedTrees } from './damaged-trees.js';
+import { copyDisk } from '../../disk/disk-content.js';
+import { DEVICE_LINK, DISK_FILE, diskIn, fileDisk, ROUNDING_BYTES, type VolumeDisk } from '../../disk/disk-file.js';
+import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
+import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import { arrangeDiskPlaces, arrangePlaces, type Mountable } from './mounted-places.js';
+import type { TreeLimits } from '../trees/back-end.js';
+import { removeTree } from '../trees/tree-removal.js';
+import type { FileTrees, ForeignObject, ForeignSearch, Trees } from '../trees/trees.js';
+import { requireUnchanged } from '../config/volume-config.js';
+import { isDisk, stateBytesOf } from '../layout/volume-content.js';
+import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from '../layout/volume-layout.js';
+
+/** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
+export interface DiskTrees extends FileTrees {
+  /** Keys that cannot change once a disk exists. */
+  readonly fixedKeys: readonly string[];
+  /** Makes a disk, or gives it another size, rounded up to what the pool can do. @param volume What it will be, where that is known. */
+  resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void>;
+  /** Applies the volume's keys other than its size. @param before Undefined for a new disk. */
+  configureDisk?(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void>;
+  /** What would be free if the disk were removed; undefined when nobody counts. */
+  usedBytes(path: string): Promise<number | undefined>;
+}
+
+/** Makes and sizes the disk at a place. */
+export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): VolumeDisk {
+  const device = (): string => realpathSync(join(place, DEVICE_LINK));
+  const resized = async (bytes: number): Promise<string> => {
+    await disks.resize(place, bytes, volume);
+    return device();
+  };
+  return {
+    file: undefined,
+    fit: async (bytes) => {
+      if (!existsSync(place)) return resized(bytes);
+      const missing = bytes - bytesOf(device());
+      if (missing <= -ROUNDING_BYTES) throw invalid('Block volumes cannot be shrunk');
+      return missing <= 0 ? device() : resized(bytes);
+    },
+    renew: async (bytes) => {
+      await disks.discard(place);
+      return resized(bytes);
+    },
+    cut: async (bytes) => void (await resized(bytes)),
+  };
+}
+
+/**
+ * Trees of files together with their disks, which are devices of the pool. A virtual machine has both, a custom volume is one or the
+ * other: then its directory is empty, and only says that it is there. The directory of a volume comes last and goes first where that
+ * decides what there is; where a crash may come in between, a note says what was being done.
+ */
+export class TreesWithDisks implements Trees, TreeLimits {
+  readonly clonesAtOnce: boolean;
+  readonly snapshotsAtomically: boolean;
+  readonly areMounts = true;
+  private readonly damaged: DamagedTrees;
+  /** Trees in the making that will be disks. */
+  private readonly bare = new Set<string>();
+  /** What trees in the making will be, where that is known. */
+  private readonly planned = new Map<string, VolumeSpec>();
+
+  constructor(
+    private readonly pool: PoolSpec,
+    private readonly files: FileTrees,
+    private readonly disks: DiskTrees,
+    private readonly limits: TreeLimits,
+    private readonly onProblem: OnProblem,
+  ) {
+    this.damaged = new DamagedTrees(pool, (path) => this.reach(path), onProblem);
+    this.clonesAtOnce = files.clonesAtOnce;
+    this.snapshotsAtomically = files.snapshotsAtomically === true;
+  }
+
+  async make(path: string, volume?: VolumeSpec): Promise<void> {
+    if (volume !== undefined && isDisk(volume)) this.planned.set(path, volume);
+    if (volume?.type === 'custom' && isDisk(volume)) return this.makeBare(path);
+    await this.files.make(path, volume?.type === 'virtual-machine' ? besideDisk(volume) : volume);
+  }
+
+  makeApart(path: string, volume?: VolumeSpec): Promise<void> {
+    return this.files.makeApart(path, volume);
+  }
+
+  async clonesAtomically(from: string): Promise<boolean> {
+    return !this.hasDisk(from) && (await this.files.clonesAtomically?.(from)) === true;
+  }
+
+  async formatOf(path: string): Promise<VolumeSpec['config']> {
+    return this.hasDisk(path) ? {} : ((await this.files.formatOf?.(path)) ?? {});
+  }
+
+  reservedBytes(path: string): number | undefined {
+    return this.hasDisk(path) ? undefined : this.files.reservedBytes?.(path);
+  }
+
+  async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    if (this.hasDisk(path) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
+    if (this.hasDisk(path)) await this.disks.configureDisk?.(this.placeOf(path), volume, before);
+    if (!this.isBare(path)) await this.limits.configure?.(path, volume, before);
+  }
+
+  disk(path: string): VolumeDisk {
+    return existsSync(join(path, DISK_FILE)) ? fileDisk(path) : diskAt(this.disks, this.placeOf(path), this.planned.get(path));
+  }
+
+  async copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
+    const from = sourcePath(source);
+    if (source.pool.path === this.pool.path) return this.clone(from, path, signal);
+    const disk = await diskIn(from);
+    if (disk === undefined) return this.files.copy(source, path, signal, volume);
+    const { type } = source.from;
+    await this.make(path, { content: 'block', diskName: '', config: {}, ...volume, type });
+    for (const name of type === 'custom' ? [] : await readdir(from))
+      if (name !== DISK_FILE)
+        await cp(join(from, name), join(path, name), { recursive: true, preserveTimestamps: true, verbatimSymlinks: true });
+    await copyDisk(disk, this.disk(path), signal);
+  }
+
+  async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+    await this.activate(from);
+    if (this.hasDisk(from)) {
+      await this.flush(from);
+      await this.disks.clone(this.placeOf(from), this.placeOf(path), signal);
+    }
+    if (this.isBare(from)) this.makeBare(path);
+    else await this.files.clone(from, path, signal);
+  }
+
+  /** Beside a disk there are few files. */
+  async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
+    await this.activate(image);
+    const hasDisk = this.hasDisk(image);
+    if (hasDisk) await this.disks.cloneImage(this.placeOf(image), this.placeOf(path), signal, volume);
+    await this.files.cloneImage(image, path, signal, hasDisk && volume !== undefined ? besideDisk(volume) : volume);
+  }
+
+  async freeze(source: CopySource, path: string): Promise<boolean> {
+    const from = sourcePath(source);
+    await this.activate(from);
+    if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
+    await this.flush(from);
+    return this.noted({ to: path }, async () => {
+      if (!(await this.disks.freeze({ ...source, pool: disksOf(source.pool) }, this.placeOf(path)))) return false;
+      if (this.isBare(from)) mkdirSync(path, { mode: 0o700 });
+      else await this.files.freeze(source, path);
+      return true;
+    });
+  }
+
+  async seal(path: string): Promise<void> {
+    if (this.hasDisk(path)) await this.disks.seal(this.placeOf(path));
+    if (!this.isBare(path)) await this.files.seal(path);
+  }
+
+  async rewrite(path: string, work: (path: string) => Promise<void>): Promise<void> {
+    if (this.isBare(path)) await work(path);
+    else await this.files.rewrite(path, work);
+  }
+
+  async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
+    if (!this.damaged.has(from)) return this.moveParts(from, to, volume, (trees, ...args) => trees.move(...args));
+    // A restore replaces a damaged volume, which cannot be mounted under its new name either.
+    await this.damaged.delete(from);
+    try {
+      await this.moveParts(from, to, volume, async (trees, source, target) => {
+        await trees.move(source, target, volume).catch((error: unknown) => {
+          if (existsSync(source) || !existsSync(target)) throw error;
+        });
+      });
+    } finally {
+      await this.damaged.add(existsSync(from) ? from : to);
+    }
+  }
+
+  private async moveParts(from: string, to: string, volume: VolumeSpec | undefined, move: MovePart): Promise<void> {
+    this.planned.delete(from);
+    if (!this.hasDisk(from)) return move(this.files, from, to, volume);
+    // The disk of a new volume may be younger than its limits.
+    if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
+    await this.noted({ from, to }, async () => {
+      const isBare = this.isBare(from);
+      await move(this.disks, this.placeOf(from), this.placeOf(to));
+      if (isBare) renameSync(from, to);
+      else await move(this.files, from, to, volume);
+      this.bare.delete(from);
+      removeEmptyFolder(this.placeOf(from));
+    });
+  }
+
+  async reach(path: string): Promise<void> {
+    if (this.hasDisk(path)) await this.disks.reach(this.placeOf(path));
+    if (!this.isBare(path)) await this.files.reach(path);
+  }
+
+  activate(path: string): Promise<void> {
+    return this.damaged.requireUsable(path);
+  }
+
+  async foreignObjects(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]> {
+    const [files, disks] = [paths.filter((path) => !this.isBare(path)), paths.filter((path) => this.hasDisk(path))];
+    const restored = search.restored === undefined ? undefined : this.placeOf(search.restored);
+    const places = disks.map((path) => this.placeOf(path));
+    return [
+      ...((await this.files.foreignObjects?.(files, search)) ?? []),
+      ...((await this.disks.foreignObjects?.(places, { ...search, restored })) ?? []),
+    ];
+  }
+
+  async asForeign(path: string): Promise<ForeignObject[]> {
+    const ofDisk = this.hasDisk(path) ? await this.disks.asForeign?.(this.placeOf(path)) : [];
+    return [...(ofDisk ?? []), ...((this.isBare(path) ? [] : await this.files.asForeign?.(path)) ?? [])];
+  }
+
+  async carrySettings(former: string, path: string): Promise<void> {
+    if (this.hasDisk(former) && this.hasDisk(path)) await this.disks.carrySettings?.(this.placeOf(former), this.placeOf(path));
+    if (!this.isBare(former) && !this.isBare(path)) await this.files.carrySettings?.(former, path);
+  }
+
+  async discard(path: string): Promise<void> {
+    this.planned.delete(path);
+    const [hasDisk, isBare] = [this.hasDisk(path), this.isBare(path)];
+    // For both parts at once: a VM must not lose one and keep the other.
+    if (!path.startsWith(join(this.pool.path, STAGING)) && existsSync(path)) {
+      const found = [...(await mountsIn([path], this)), ...(await this.foreignObjects([path], { setsAside: true }))];
+      refuseForeign(`remove "${relative(this.pool.path, path)}"`, found);
+    }
+    await this.damaged.delete(path);
+    // A former content without its files is no content: nobody may go back to it.
+    const isFormer = dirname(path) === join(this.pool.path, FORMER);
+    const files = async (): Promise<void> => (isBare ? removeBare(path) : this.files.discard(path));
+    if (isFormer) await files();
+    if (hasDisk) await this.discardDisk(this.placeOf(path));
+    if (!isFormer) await files();
+    this.bare.delete(path);
+  }
+
+  async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
+    if (this.isBare(path)) return;
+    await this.limits.limit(path, bytes, volume);
+  }
+
+  async limitOf(path: string): Promise<number | undefined> {
+    return this.isBare(path) ? undefined : this.limits.limitOf(path);
+  }
+
+  async exclusiveBytes(path: string): Promise<number | undefined> {
+    const parts = [
+      ...(this.hasDisk(path) ? [await this.disks.usedBytes(this.placeOf(path))] : []),
+      ...(this.isBare(path) ? [] : [await this.limits.exclusiveBytes(path)]),
+    ];
+    return parts.includes(undefined) ? undefined : parts.reduce<number>((sum, bytes = 0) => sum + bytes, 0);
+  }
+
+  /**
+   * Makes the places of everything that was found in the pool, and finishes what a crash interrupted.
+   * @param files Places of trees with files. @param disks Places of disks.
+   * @returns Whether places have changed by that: then the pool has to be looked through again
+   */
+  async arrange(files: ReadonlyMap<string, Mountable | undefined>, disks: readonly string[]): Promise<boolean> {
+    await arrangeDiskPlaces(disksOf(this.pool), disks);
+    const onDamage = (path: string, error: unknown): Promise<void> => this.damaged.add(path, error);
+    await arrangePlaces(this.pool, new Map([...files, ...emptyPlaces(this.pool, disks)]), { onDamage, onProblem: this.onProblem });
+    for (const place of disks.filter((one) => !inSnapshots(this.pool, one))) {
+      const path = join(this.pool.path, relative(disksOf(this.pool).path, place));
+      await this.disks.reach(place).catch((error: unknown) => onDamage(path, error));
+    }
+    return this.finishSteps();
+  }
+
+  /**
+   * After a crash, when everything has its place: brings volumes and their disks together again.
+   * @returns Whether places have changed by that
+   */
+  async finishSteps(): Promise<boolean> {
+    const folder = join(this.pool.path, STEPS);
+    let hasChanged = false;
+    for (const name of existsSync(folder) ? readdirSync(folder) : []) {
+      await reporting(this.onProblem, `Failed to finish the interrupted step "${join(folder, name)}"`, async () => {
+        // One that is not complete was written before anything was done.
+        if (!name.endsWith('.new'))
+          hasChanged = (await this.settle(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
+        rmSync(join(folder, name));
+      });
+    }
+    // A disk that could not be moved back looks like a former one.
+    if (existsSync(folder) && readdirSync(folder).length > 0) return hasChanged;
+    const former = join(disksOf(this.pool).path, FORMER);
+    for (const name of readdirSync(former).filter((one) => !existsSync(join(this.pool.path, FORMER, one)))) {
+      const place = join(former, name);
+      await reporting(this.onProblem, `Failed to remove the former disk "${name}"`, async () => {
+        refuseForeign(`remove "${name}"`, (await this.disks.foreignObjects?.([place], { setsAside: true })) ?? []);
+        await this.disks.discard(place);
+      });
+    }
+    return hasChanged;
+  }
+
+  /** Takes back what was done to a disk alone. */
+  private async settle({ from, to }: Step): Promise<boolean> {
+    const path = join(this.pool.path, to);
+    if (existsSync(path) || !this.hasDisk(path)) return false;
+    const place = this.placeOf(path);
+    if (from === undefined) {
+      await this.discardDisk(place);
+      return true;
+    }
+    const back = this.placeOf(join(this.pool.path, from));
+    const isFolder = /^[^/]+-snapshots\/[^/]+$/.test(to);
+    for (const name of isFolder ? readdirSync(place) : [])
+      if (!existsSync(join(back, name))) await this.disks.move(join(place, name), join(back, name));
+    if (!isFolder) await this.disks.move(place, back);
+    else if (readdirSync(place).length === 0) rmdirSync(place);
+    return true;
+  }
+
+  /** What a machine that runs has written may be on its way. */
+  async flush(path: string): Promise<void> {
+    const link = join(this.placeOf(path), DEVICE_LINK);
+    if (inSnapshots(this.pool, path) || !existsSync(link)) return;
+    const handle = await open(link, 'r');
+    try {
+      await handle.datasync();
+    } finally {
+      await handle.close();
+    }
+  }
+
+  placeOf(path: string): string {
+    return join(disksOf(this.pool).path, relative(this.pool.path, path));
+  }
+
+  private hasDisk(path: string): boolean {
+    return existsSync(this.placeOf(path));
+  }
+
+  /** Whether a tree, or the trees in a folder of snapshots, are disks and nothing else. */
+  private isBare(path: string): boolean {
+    const [folder = '', name = ''] = relative(this.pool.path, path).split('/');
+    const isCustom = folder === 'custom' || folder === 'custom-snapshots' || (folder === FORMER && name.startsWith('custom.'));
+    return this.bare.has(path) || (isCustom && this.hasDisk(path));
+  }
+
+  private makeBare(path: string): void {
+    mkdirSync(path, { mode: 0o700 });
+    this.bare.add(path);
+  }
+
+  private async discardDisk(place: string): Promise<void> {
+    await this.disks.discard(place);
+    removeEmptyFolder(place);
+  }
+
+  private async noted<T>({ from, to }: Step, work: () => Promise<T>): Promise<T> {
+    const note = join(this.pool.path, STEPS, randomBytes(8).toString('hex'));
+    const inPool = (path: string): string => relative(this.pool.path, path);
+    const step: Step = { to: inPool(to), ...(from === undefined ? {} : { from: inPool(from) }) };
+    mkdirSync(dirname(note), { recursive: true, mode: 0o700 });
+    writeFileSync(`${note}.new`, JSON.stringify(step), { flush: true });
+    renameSync(`${note}.new`, note);
+    try {
+      const result = await work();
+      rmSync(note);
+      return result;
+    } catch (error) {
+      await this.settle(step);
+      rmSync(note, { force: true });
+      throw error;
+    }
+  }
+}
+
+/** Directories of custom volumes that are disks, and of their snapshots. @param places Of all disks. */
+export function emptyPlaces(pool: PoolSpec, places: readonly string[]): Map<string, undefined> {
+  const paths = places.map((place) => relative(disksOf(pool).path, place));
+  return new Map(
+    paths.filter((path) => /^(custom|custom-snapshots|\.former\/custom\.)/.test(path)).map((path) => [join(pool.path, path), undefined]),
+  );
+}
+
+/** Of a pool without volumes. */
+export async function removeDiskPlaces(pool: PoolSpec): Promise<void> {
+  for (const path of [disksOf(pool).path, join(pool.path, STEPS)]) if (existsSync(path)) await removeTree(path);
+}
+
+type MovePart = (trees: FileTrees, from: string, to: string, volume?: VolumeSpec) => Promise<void>;
+
+interface Step {
+  /** Where a disk was. Undefined: it is made. */
+  readonly from?: string;
+  readonly to: string;
+}
+
+/** What is to be known of the files beside a disk. */
+const besideDisk = (volume: VolumeSpec): VolumeSpec => ({
+  ...volume,
+  type: 'virtual-machine',
+  config: { ...volume.config, size: String(stateBytesOf(volume)) },
+});
+
+/** The folder of a volume's snapshots goes with the last of them. */
+function removeEmptyFolder(place: string): void {
+  const folder = dirname(place);
+  if (basename(dirname(folder)).endsWith('-snapshots') && readdirSync(folder).length === 0) rmdirSync(folder);
+}
+
+async function removeBare(path: string): Promise<void> {
+  if (existsSync(path)) await removeTree(path);
+}

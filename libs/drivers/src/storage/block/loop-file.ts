@@ -1,0 +1,82 @@
+import { existsSync, statfsSync, statSync } from 'node:fs';
+import { mkdir, open, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import type { PoolSpec } from '../contract/specs.js';
+
+/** The file that a pool lives in when no disk is given: INCUS_DIR/disks/NAME.img. */
+
+const GIB = 1024 ** 3;
+
+/** INCUS_DIR; a pool is INCUS_DIR/storage-pools/NAME. */
+export const daemonFolder = (pool: PoolSpec): string => dirname(dirname(pool.path));
+export const loopFile = (pool: PoolSpec): string => join(daemonFolder(pool), 'disks', `${pool.name}.img`);
+export const sourceOf = (pool: PoolSpec): string => pool.config['source'] ?? '';
+export const isOnLoopFile = (pool: PoolSpec): boolean => sourceOf(pool) === '' || sourceOf(pool) === loopFile(pool);
+export const hasLoopFile = (pool: PoolSpec): boolean => isOnLoopFile(pool) && existsSync(loopFile(pool));
+
+/** Follows links, such as those in /dev/disk/by-id. */
+export const isBlockDevice = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isBlockDevice() === true;
+
+/** Size of the file of a new pool: as asked for, or the stock daemon's fifth of the free space, 5 to 30 GiB. */
+export const newLoopSize = (pool: PoolSpec): string => pool.config['size'] || `${defaultSizeGib(daemonFolder(pool))}GiB`;
+
+function defaultSizeGib(folder: string): number {
+  const space = statfsSync(folder);
+  const free = Math.floor((space.bavail * space.bsize) / GIB);
+  if (free > 30) return 30;
+  if (free > 5) return Math.floor(free / 5);
+  if (free === 5) return free;
+  throw new Fault('internal', 'Insufficient free space to create default sized 5GiB pool');
+}
+
+/** Makes the file, which takes no room yet. */
+export async function createLoopFile(pool: PoolSpec, undo: Undo): Promise<string> {
+  const file = loopFile(pool);
+  await mkdir(dirname(file), { recursive: true, mode: 0o700 });
+  // One that is there belongs to a pool that was lost: it is the operator's to remove.
+  const handle = await open(file, 'wx', 0o600).catch((cause: unknown) => {
+    throw new Fault('internal', `Failed to create the sparse file: ${messageOf(cause)}`, {}, { cause });
+  });
+  undo.add('remove the loop file', () => rm(file, { force: true }));
+  try {
+    await handle.truncate(parseByteSize(pool.config['size'] ?? ''));
+  } finally {
+    await handle.close();
+  }
+  return file;
+}
+
+/** What a wipe overwrites at the start of a device, in bytes: every signature lies in there. */
+const WIPED_BYTES = 4 * 1024 * 1024;
+
+/**
+ * For a loop file in which the pool was not found. Only a file that was never formatted can be left from an interrupted creation.
+ * @param reason Why the pool was not found.
+ * @throws Fault `conflict` when the file holds anything
+ */
+export async function requireBlankLoopFile(pool: PoolSpec, reason = ''): Promise<void> {
+  if (!hasLoopFile(pool)) return;
+  const handle = await open(loopFile(pool), 'r');
+  try {
+    const { buffer } = await handle.read(Buffer.alloc(WIPED_BYTES), 0, WIPED_BYTES, 0);
+    if (buffer.equals(Buffer.alloc(WIPED_BYTES))) return;
+  } finally {
+    await handle.close();
+  }
+  const cause = reason === '' ? '' : ` (${reason})`;
+  throw conflict(`File "${loopFile(pool)}" already exists and holds data${cause}. Move it away, or choose a different pool name`);
+}
+
+/** Erases the start of a disk, so that nothing takes it for a part of something else. */
+export async function wipeDisk(device: string): Promise<void> {
+  const handle = await open(device, 'r+');
+  try {
+    await handle.write(Buffer.alloc(WIPED_BYTES), 0, WIPED_BYTES, 0);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}

@@ -1,0 +1,104 @@
+import { existsSync, mkdirSync } from 'node:fs';
+import { readdir, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../../host/mount.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import { removeTree } from '../trees/tree-removal.js';
+import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING } from '../layout/volume-layout.js';
+
+/**
+ * Pools whose trees are file systems of their own: each has a directory in the pool, on which it is mounted. What there is, the file
+ * systems say; a directory without one is what a crash left.
+ */
+
+/** A file system that belongs to a path. */
+export interface Mountable {
+  /** Whether it is what is mounted there. */
+  isMountedAs(entry: MountEntry): boolean;
+  mount(): Promise<void>;
+}
+
+/** Makes places for the disks of a pool, whose devices are linked when somebody asks for them. */
+export async function arrangeDiskPlaces(places: PoolSpec, paths: Iterable<string>): Promise<void> {
+  await removeTree(places.path);
+  for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) makePlace(join(places.path, folder));
+  for (const path of paths) makePlace(path);
+}
+
+/** Makes the directory that a tree is mounted on; nobody gets in while it is not. */
+export function makePlace(path: string): void {
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+}
+
+export const isMountPoint = async (path: string): Promise<boolean> => (await mountedType(path)) !== undefined;
+
+/** The type of the file system that is mounted at a path. */
+export async function mountedType(path: string): Promise<string | undefined> {
+  return (await readMounts()).find((entry) => entry.mountPoint === path)?.type;
+}
+
+/** Takes off what is mounted at and below a path. Where somebody still looks into it, it goes from the path at once and in fact later. */
+export async function unmountPlace(path: string): Promise<void> {
+  for (const point of await mountPointsBelow(path)) await unmountFileSystem(point);
+}
+
+/** Removes the directory of a tree that is gone, or was never there. */
+export async function removePlace(path: string): Promise<void> {
+  if (!existsSync(path)) return;
+  await unmountPlace(path);
+  await rmdir(path);
+}
+
+export interface PlaceFailures {
+  /** A tree could not be mounted. */
+  readonly onDamage: (path: string, error: unknown) => Promise<void>;
+  readonly onProblem: OnProblem;
+}
+
+/**
+ * Brings directories and mounts in line with the file systems that there are. Files and mounts of others stay.
+ * @param trees By path. Undefined for snapshots, which are mounted when somebody asks for them.
+ */
+export async function arrangePlaces(
+  pool: PoolSpec,
+  trees: ReadonlyMap<string, Mountable | undefined>,
+  { onDamage, onProblem }: PlaceFailures,
+): Promise<void> {
+  const mounts = new Map((await readMounts()).map((entry) => [entry.mountPoint, entry]));
+  for (const path of await placesIn(pool)) {
+    const tree = trees.get(path);
+    const mounted = mounts.get(path);
+    const isRight = trees.has(path) && (mounted === undefined || tree?.isMountedAs(mounted) === true);
+    if (isRight) continue;
+    mounts.delete(path);
+    if (trees.has(path) || path.startsWith(join(pool.path, STAGING)) || mounted?.source === COVER) await unmountPlace(path);
+    if (!trees.has(path)) await reporting(onProblem, `"${path}" belongs to no volume and was left in place`, () => rmdir(path));
+  }
+  for (const [path, tree] of trees) {
+    makePlace(path);
+    if (tree !== undefined && !mounts.has(path)) await tree.mount().catch((error: unknown) => onDamage(path, error));
+  }
+  for (const folder of snapshotFolders) await removeEmptyIn(join(pool.path, folder));
+}
+
+/** The source of the empty file system that covers the directory of a damaged volume. */
+export const COVER = 'unusable-volume';
+
+const directoriesIn = async (folder: string): Promise<string[]> =>
+  (await readdir(folder, { withFileTypes: true })).filter((entry) => entry.isDirectory()).map(({ name }) => join(folder, name));
+
+const snapshotFolders = Object.keys(CONTENT_FOLDERS).filter((folder) => folder.endsWith('-snapshots'));
+
+async function removeEmptyIn(folder: string): Promise<void> {
+  for (const path of await directoriesIn(folder)) if ((await readdir(path)).length === 0) await rmdir(path);
+}
+
+/** Every directory in the pool that stands for a tree. */
+async function placesIn(pool: PoolSpec): Promise<string[]> {
+  const places: string[] = [];
+  for (const folder of [...Object.values(FOLDERS), FORMER, STAGING]) places.push(...(await directoriesIn(join(pool.path, folder))));
+  for (const folder of snapshotFolders)
+    for (const volume of await directoriesIn(join(pool.path, folder))) places.push(...(await directoriesIn(volume)));
+  return places;
+}

@@ -1,0 +1,139 @@
+import { scheduleError } from '@incus/api/values/cron.js';
+import { expiryError } from '@incus/api/values/expiry.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { octalMode } from '@incus/api/values/file-mode.js';
+import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/values/value-checks.js';
+import { type Fault, invalid } from '@incus/base/fault.js';
+import type { Config, PoolSpec, VolumeContent, VolumeSpec, VolumeType } from '../contract/specs.js';
+
+/** Configuration keys that every storage driver has, and how a driver's own are checked beside them. */
+export type Rules = Readonly<Record<string, Check>>;
+
+const SCHEDULE_ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly'];
+
+const SNAPSHOT_RULES: Rules = {
+  size: optional(isSize),
+  'snapshots.expiry': expiryError,
+  'snapshots.schedule': optional((value) => scheduleError(value, SCHEDULE_ALIASES)),
+  'snapshots.pattern': anything,
+};
+
+/** Of custom volumes that hold files. */
+const CUSTOM_RULES: Rules = {
+  'security.shifted': optional(isBool),
+  'security.unmapped': optional(isBool),
+  'initial.uid': optional(isInt64),
+  'initial.gid': optional(isInt64),
+  'initial.mode': optional(octalMode),
+};
+
+/** Of custom volumes that are disks. */
+const BLOCK_RULES: Rules = { 'security.shared': optional(isBool) };
+
+/** What a pool may preset for its volumes, without the prefix `volume.`. */
+const PRESET_RULES: Rules = { ...SNAPSHOT_RULES, ...CUSTOM_RULES, ...BLOCK_RULES };
+
+/** The same keys as a pool has them, for volumes without a value of their own. */
+export const presets = (rules: Rules): Rules => Object.fromEntries(Object.entries(rules).map(([key, check]) => [`volume.${key}`, check]));
+
+/** Of pools of every kind. */
+export const POOL_RULES: Rules = {
+  source: anything,
+  'source.wipe': optional(isBool),
+  'volatile.initial_source': anything,
+  'rsync.bwlimit': optional(isSize),
+  'rsync.compression': optional(isBool),
+  ...presets(PRESET_RULES),
+};
+
+/** Of custom volumes, whatever they hold. */
+export const CUSTOM_VOLUME_RULES: Rules = PRESET_RULES;
+
+const isUserKey = (key: string): boolean => key.startsWith('user.');
+
+/** @throws Fault `invalid`, in the contract's words */
+export function validatePoolConfig(config: Config, driverRules: Rules = {}): void {
+  const rules = { ...POOL_RULES, ...driverRules };
+  for (const [key, check] of Object.entries(rules)) {
+    const error = check(config[key] ?? '');
+    if (error !== undefined) throw invalid(`Invalid value for option ${quote(key)}: ${error}`, { key });
+  }
+  for (const key of Object.keys(config)) {
+    if (!Object.hasOwn(rules, key) && !isUserKey(key)) throw invalid(`Invalid option ${quote(key)}`);
+  }
+}
+
+function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rules): Rules {
+  const custom = { filesystem: CUSTOM_RULES, block: BLOCK_RULES, iso: {} }[content];
+  return {
+    ...SNAPSHOT_RULES,
+    ...(type === 'custom' ? custom : {}),
+    ...(type === 'virtual-machine' || content !== 'filesystem' ? {} : { 'volatile.idmap.last': anything, 'volatile.idmap.next': anything }),
+    ...(type === 'image' ? { 'volatile.rootfs.size': optional(isInt64) } : {}),
+    ...driverRules,
+  };
+}
+
+/** @throws Fault `invalid`, in the contract's words */
+export function validateVolumeConfig(
+  type: VolumeType,
+  content: VolumeContent,
+  config: Config,
+  name: string,
+  driverRules: Rules = {},
+): void {
+  const rules = volumeRules(type, content, driverRules);
+  for (const [key, check] of Object.entries(rules)) {
+    const error = check(config[key] ?? '');
+    if (error !== undefined) throw invalid(`Invalid value for volume ${quote(name)} option ${quote(key)}: ${error}`, { key });
+  }
+  for (const key of Object.keys(config)) {
+    if (!Object.hasOwn(rules, key) && !isUserKey(key)) throw invalid(`Invalid option for volume ${quote(name)} option ${quote(key)}`);
+  }
+  // The root disk device decides the size of an instance's volume.
+  if (type !== 'custom' && (config['size'] ?? '') !== '') throw invalid('Volume "size" property is not valid for volume type');
+  if (isTrue(config['security.unmapped']) && isTrue(config['security.shifted'])) {
+    throw invalid('security.unmapped and security.shifted are mutually exclusive');
+  }
+}
+
+/** A volume's configuration with what the pool presets (`volume.*`) where the volume says nothing itself. */
+export function withPoolPresets(
+  pool: Config,
+  type: VolumeType,
+  config: Config,
+  content: VolumeContent = 'filesystem',
+): Record<string, string> {
+  const filled: Record<string, string> = { ...config };
+  for (const [poolKey, value] of Object.entries(pool)) {
+    if (!poolKey.startsWith('volume.')) continue;
+    const key = poolKey.slice('volume.'.length);
+    if (type !== 'custom' && (key === 'size' || Object.hasOwn(CUSTOM_RULES, key) || Object.hasOwn(BLOCK_RULES, key))) continue;
+    if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
+    if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
+    if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;
+    if ((filled[key] ?? '') === '') filled[key] = value;
+  }
+  return filled;
+}
+
+/** A key of a volume, or the pool's preset for it. */
+export const settingOf = (pool: PoolSpec, volume: VolumeSpec | undefined, key: string): string =>
+  volume?.config[key] || pool.config[`volume.${key}`] || '';
+
+export const isChanged = (before: Config, after: Config, key: string): boolean => (before[key] ?? '') !== (after[key] ?? '');
+
+/** @throws Fault `invalid` when one of the keys differs */
+export function requireUnchanged(before: Config, after: Config, keys: readonly string[]): void {
+  for (const key of keys) if (isChanged(before, after, key)) throw invalid(`${key} cannot be changed`);
+}
+
+export const tooSmall = (bytes: number): Fault =>
+  invalid(`The files in the volume need more than ${Math.floor(bytes / 1024 ** 2)}MiB. Choose a larger size`);
+
+/** How many bytes a volume may hold; undefined: as many as there are. */
+export function sizeOf(config: Config): number | undefined {
+  const bytes = parseByteSize(config['size'] ?? '');
+  return bytes > 0 ? bytes : undefined;
+}

@@ -1,0 +1,27 @@
+import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from './specs.js';
+
+/** The snapshots of the volumes in the pools of one driver. */
+export interface Snapshots {
+  /** The directory that has a subdirectory for each snapshot of the volume. It exists while there are snapshots. */
+  directory(pool: PoolSpec, volume: VolumeRef): string;
+  /** Absolute path of the snapshot's directory, which is laid out like the volume's. */
+  path(pool: PoolSpec, snapshot: SnapshotRef): string;
+  /** Makes the snapshot readable until it is renamed or deleted: some drivers mount snapshots on demand. @returns its {@link path} */
+  activate(pool: PoolSpec, snapshot: SnapshotRef): Promise<string>;
+  list(pool: PoolSpec, volume: VolumeRef): Promise<string[]>;
+  /**
+   * Creates the whole snapshot or nothing.
+   * @param source Undefined: the volume as it is now.
+   * @throws Fault `conflict` when the name is taken
+   */
+  create(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal, source?: CopySource | Fill): Promise<void>;
+  /** Whether {@link create} captures all files of a volume at one instant, so that the instance need not be frozen. */
+  areAtomic(pool: PoolSpec): Promise<boolean>;
+  rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void>;
+  /** Lets `work` change the files of a snapshot. `lxd-to-incus` corrects their owners this way. Safe to repeat. */
+  rewrite(pool: PoolSpec, snapshot: SnapshotRef, work: (directory: string) => Promise<void>): Promise<void>;
+  /** Safe to repeat. */
+  delete(pool: PoolSpec, snapshot: SnapshotRef): Promise<void>;
+  /** Gives the volume the content of its snapshot, as `Volumes.replace` does. */
+  restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void>;
+}

@@ -1,0 +1,53 @@
+import { cp, rename, rm } from 'node:fs/promises';
+import { conflict } from '@incus/base/fault.js';
+import type { Snapshots } from '../contract/snapshots.js';
+import type { CopySource, Fill, PoolSpec, SnapshotRef } from '../contract/specs.js';
+import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
+import type { FakeSteps } from './fake-steps.js';
+import { COPY, exists, filled, formerOf, listSnapshots } from './fake-trees.js';
+
+export class FakeSnapshots implements Snapshots {
+  readonly directory = snapshotsPath;
+  readonly path = snapshotPath;
+  readonly list = listSnapshots;
+
+  constructor(private readonly steps: FakeSteps) {}
+
+  activate(pool: PoolSpec, snapshot: SnapshotRef): Promise<string> {
+    return Promise.resolve(snapshotPath(pool, snapshot));
+  }
+
+  async create(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal, source?: CopySource | Fill): Promise<void> {
+    await this.steps.run('createSnapshot', signal);
+    const path = snapshotPath(pool, snapshot);
+    if (await exists(path)) throw conflict(`Snapshot path "${path}" already exists`);
+    if (typeof source === 'function') return await filled(path, source);
+    await cp(source === undefined ? volumePath(pool, snapshot) : sourcePath(source), path, COPY);
+  }
+
+  areAtomic(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
+    await this.steps.run('renameSnapshot');
+    await rename(snapshotPath(pool, from), snapshotPath(pool, { ...from, snapshot: newName }));
+  }
+
+  rewrite(pool: PoolSpec, snapshot: SnapshotRef, work: (directory: string) => Promise<void>): Promise<void> {
+    return work(snapshotPath(pool, snapshot));
+  }
+
+  async delete(pool: PoolSpec, snapshot: SnapshotRef): Promise<void> {
+    await this.steps.run('deleteSnapshot');
+    await rm(snapshotPath(pool, snapshot), { recursive: true, force: true });
+    if ((await listSnapshots(pool, snapshot)).length === 0) await rm(snapshotsPath(pool, snapshot), { recursive: true, force: true });
+  }
+
+  async restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void> {
+    await this.steps.run('restoreSnapshot', signal);
+    const path = volumePath(pool, snapshot);
+    await rename(path, formerOf(path));
+    await cp(snapshotPath(pool, snapshot), path, COPY);
+  }
+}

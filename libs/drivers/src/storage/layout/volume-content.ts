@@ -1,0 +1,57 @@
+import { join } from 'node:path';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { invalid } from '@incus/base/fault.js';
+import { diskBytesIn, diskBytesOf, holdsDisk, type VolumeDisk } from '../../disk/disk-file.js';
+import type { Fill, VolumeSpec } from '../contract/specs.js';
+import { sizeOf } from '../config/volume-config.js';
+import { makeFolder } from './volume-layout.js';
+
+/**
+ * What instance volumes hold beside metadata and templates: `rootfs` with the files of a container, or the disk of a virtual machine.
+ */
+
+/** Room for what lies beside a virtual machine's disk when nobody says, in bytes: its NVRAM, and its memory after a stateful stop. */
+const STATE_BYTES = 500 * 1024 ** 2;
+
+/** What a new volume holds when nobody fills it. */
+export const makeEmptyContent =
+  (volume: VolumeSpec): Fill =>
+  async (directory, disk) => {
+    if (volume.type === 'container') makeFolder(join(directory, 'rootfs'), 0o755);
+    if (isDisk(volume)) await disk.fit(diskBytesOf(volume.config));
+  };
+
+/** Whether the volume is a disk, or has one. */
+export const isDisk = ({ type, content = 'filesystem' }: VolumeSpec): boolean => type === 'virtual-machine' || content !== 'filesystem';
+
+/**
+ * Gives the disk of a volume the size that it is to have: `size` in its configuration. Where no disk is yet, nothing happens.
+ * @returns How many bytes the directory as a whole may hold; undefined: as many as there are.
+ * @throws Fault `invalid` for a smaller disk.
+ */
+export async function fitContent(directory: string, volume: VolumeSpec, disk: VolumeDisk): Promise<number | undefined> {
+  const bytes = sizeOf(volume.config);
+  if (!isDisk(volume) || bytes === undefined) return bytes;
+  const diskBytes = diskBytesOf(volume.config);
+  if ((await holdsDisk(directory)) && diskBytes !== (await diskBytesIn(directory))) await disk.fit(diskBytes);
+  return roomBeside(diskBytes, volume, disk);
+}
+
+/** As {@link fitContent}, for what was just cloned from an image: without `size` a disk gets the usual one, or keeps a larger one. */
+export async function fitImageClone(directory: string, volume: VolumeSpec, disk: VolumeDisk): Promise<number | undefined> {
+  if (volume.type !== 'virtual-machine') return fitContent(directory, volume, disk);
+  if (!(await holdsDisk(directory))) throw invalid('The image holds no disk of a virtual machine');
+  const [imageBytes, wantedBytes] = [await diskBytesIn(directory), diskBytesOf(volume.config)];
+  if (imageBytes <= wantedBytes) await disk.fit(wantedBytes);
+  else if (sizeOf(volume.config) !== undefined)
+    throw invalid(`Source image size (${imageBytes}) exceeds specified volume size (${wantedBytes})`);
+  return sizeOf(volume.config) === undefined ? undefined : roomBeside(wantedBytes, volume, disk);
+}
+
+/** A disk that is a file counts as part of its directory. */
+function roomBeside(diskBytes: number, volume: VolumeSpec, disk: VolumeDisk): number | undefined {
+  if (volume.type !== 'virtual-machine') return undefined;
+  return (disk.file === undefined ? 0 : diskBytes) + stateBytesOf(volume);
+}
+
+export const stateBytesOf = (volume: VolumeSpec): number => parseByteSize(volume.config['size.state'] ?? '') || STATE_BYTES;

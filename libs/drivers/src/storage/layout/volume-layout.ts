@@ -1,0 +1,156 @@
+import { randomBytes } from 'node:crypto';
+import { chmodSync, chownSync, lstatSync, mkdirSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
+import { invariant } from '@incus/base/invariant.js';
+import { DEVICES } from '../../disk/disk-file.js';
+import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from '../contract/specs.js';
+
+/** Where things lie in a pool whose volumes are directories, and with which modes. As the stock daemon has them. */
+
+export const FOLDERS: Readonly<Record<VolumeType, string>> = {
+  container: 'containers',
+  'virtual-machine': 'virtual-machines',
+  custom: 'custom',
+  image: 'images',
+};
+
+/**
+ * Folders whose content makes a pool one that is in use, and their modes. LXC mounts what a container uses from inside the
+ * container's user namespace, so the container's root must be able to pass through `containers` and `custom`. Nobody
+ * else should through the second (custom volumes may hold set-user-id files, owned by root on an idmapped mount):
+ * once mounts are prepared outside the namespace it becomes 0700.
+ */
+export const CONTENT_FOLDERS: Readonly<Record<string, number>> = {
+  buckets: 0o711,
+  containers: 0o711,
+  'containers-snapshots': 0o711,
+  custom: 0o711,
+  'custom-snapshots': 0o700,
+  'virtual-machines': 0o700,
+  'virtual-machines-snapshots': 0o700,
+};
+
+/** A pool, or the part of it that has the disks: laid out in the same way, in a folder of their own. */
+export interface PlacedPool extends PoolSpec {
+  readonly ofDisks?: boolean;
+}
+export const disksOf = (pool: PoolSpec): PlacedPool => ({ ...pool, path: join(pool.path, DEVICES), ofDisks: true });
+
+export const STAGING = '.staging';
+export const TRASH = '.trash';
+/** Former contents of volumes that are being restored, named FOLDER.VOLUME. */
+export const FORMER = '.former';
+/** What is done to a volume in two steps, while it is done: a file for each. */
+export const STEPS = '.steps';
+/** Images are copies and go with the pool; so do trees being made, being removed and being replaced. */
+export const OWN_FOLDERS: Readonly<Record<string, number>> = { images: 0o700, [STAGING]: 0o700, [TRASH]: 0o700, [FORMER]: 0o700 };
+
+/** In a pool that members share: a folder for each, with what it has for itself. */
+export const MEMBERS = '.members';
+
+export function volumePath(pool: PoolSpec, volume: VolumeRef): string {
+  const name = volume.diskName;
+  invariant(name !== '' && name !== '.' && name !== '..' && !/[/\0]/.test(name), `unusable volume name ${JSON.stringify(name)}`);
+  return join(pool.path, FOLDERS[volume.type], name);
+}
+
+/** The volume at a path, as the database has it. */
+export function storedAt(pool: PoolSpec, path: string): VolumeSpec | undefined {
+  const [folder, diskName] = relative(pool.path, path).split('/');
+  const type = (Object.keys(FOLDERS) as VolumeType[]).find((one) => FOLDERS[one] === folder);
+  return type === undefined || diskName === undefined ? undefined : pool.storedVolume?.({ type, diskName });
+}
+
+/** Whether a path is a snapshot, or the folder of a volume's snapshots. The name of the pool may end in `-snapshots`, too. */
+export const inSnapshots = (pool: PoolSpec, path: string): boolean => path.includes('-snapshots/', pool.path.length);
+
+/** As the contract says it, but where in the pool, not where on the host. */
+export const alreadyThere = (what: 'Volume' | 'Snapshot', pool: PoolSpec, path: string): Fault =>
+  conflict(`${what} path "${relative(pool.path, path)}" already exists`);
+
+/** @throws Fault `conflict` when there is something of the volume's name. */
+export function freeVolumePath(pool: PoolSpec, volume: VolumeRef): string {
+  const path = volumePath(pool, volume);
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) throw alreadyThere('Volume', pool, path);
+  return path;
+}
+
+/** @throws Fault `not-found` when the volume to refresh is missing */
+export async function presentVolume(pool: PoolSpec, volume: VolumeRef): Promise<string> {
+  const path = volumePath(pool, volume);
+  if (!(await isDirectory(path))) throw notFound('The volume to refresh does not exist');
+  return path;
+}
+
+/** See `Volumes.list`. */
+export async function listVolumes(pool: PoolSpec): Promise<VolumeRef[]> {
+  const found: VolumeRef[] = [];
+  for (const type of ['container', 'virtual-machine', 'custom'] as const) {
+    const entries = await readdir(join(pool.path, FOLDERS[type]), { withFileTypes: true });
+    for (const entry of entries) if (entry.isDirectory()) found.push({ type, diskName: entry.name });
+  }
+  return found;
+}
+
+/** Directory of a volume's snapshots. */
+export const snapshotsPath = (pool: PoolSpec, volume: VolumeRef): string =>
+  join(pool.path, `${FOLDERS[volume.type]}-snapshots`, volume.diskName);
+
+export function snapshotPath(pool: PoolSpec, snapshot: SnapshotRef): string {
+  const name = snapshot.snapshot;
+  if (name === '' || name === '.' || name === '..' || /[/\0]/.test(name)) throw new Fault('internal', 'Unusable snapshot name', { name });
+  return join(snapshotsPath(pool, snapshot), name);
+}
+
+/** Of a volume or a snapshot, also in a pool of another driver: the layout is the same. */
+export const sourcePath = (source: CopySource): string =>
+  'snapshot' in source.from ? snapshotPath(source.pool, source.from) : volumePath(source.pool, source.from);
+
+/** A temporary path for an incomplete tree. @param ownRoot See `TreeBackEnd.ownRoot`. */
+export const stagingPath = (ownRoot: string, kind: string): string => join(ownRoot, STAGING, `${kind}-${randomBytes(8).toString('hex')}`);
+
+/** Made with exactly this mode whatever the umask. One that is there keeps its own: it may be the user's. */
+export function makeFolder(path: string, mode: number): void {
+  try {
+    if (mkdirSync(path, { recursive: true }) !== undefined) chmodSync(path, mode);
+  } catch (error) {
+    throw new Fault('internal', `Failed to create directory "${path}"`, {}, { cause: error });
+  }
+}
+
+/** Creates the top-level directories of a pool. Safe to repeat. @param ownRoot See `TreeBackEnd.ownRoot`. */
+export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
+  for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) makeFolder(join(pool.path, folder), mode);
+  for (const [folder, mode] of Object.entries(OWN_FOLDERS)) makeFolder(join(ownRoot, folder), mode);
+}
+
+/** Gives a new volume the mode that keeps everybody but root and the container itself out; custom ones what was asked for. */
+export function closeVolume(path: string, volume: VolumeSpec): void {
+  if (volume.type !== 'custom') {
+    chownSync(path, 0, 0);
+    chmodSync(path, 0o100);
+    return;
+  }
+  const number = (key: string, radix: number): number => Number.parseInt(volume.config[key] ?? '0', radix) || 0;
+  chownSync(path, number('initial.uid', 10), number('initial.gid', 10));
+  chmodSync(path, (volume.config['initial.mode'] ?? '') === '' ? 0o711 : number('initial.mode', 8));
+}
+
+/** See `Volumes.prepare`. */
+export function giveToInstance(path: string, ownerUid: number): void {
+  const before = lstatSync(path);
+  if (before.uid !== ownerUid || before.gid !== 0) chownSync(path, ownerUid, 0);
+  if ((before.mode & 0o7777) !== 0o100) chmodSync(path, 0o100);
+}
+
+/** Whether there is a directory. @throws what is wrong when that cannot be told */
+export async function isDirectory(path: string): Promise<boolean> {
+  try {
+    return (await stat(path)).isDirectory();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    throw faultFrom('Failed to look for a volume', error);
+  }
+}

@@ -1,0 +1,35 @@
+import { ifInstalled } from '../../host/if-present.js';
+import { type ProcessOptions, type ProcessResult, run as runProgram, runOk as runProgramOk } from '../../host/process.js';
+
+/**
+ * Runs the tools of storage back ends. An import, a listing or a check of some terabytes takes hours, and a tool that is killed half way
+ * can do damage. So the time limit only ends a tool that hangs.
+ */
+const LIMITS = { timeoutMs: 24 * 3600 * 1000, outputBytesMax: 500 * 1024 ** 2 };
+
+type Argv = readonly [string, ...string[]];
+
+export const run = (argv: Argv, options: ProcessOptions = {}): Promise<ProcessResult> => runProgram(argv, { ...LIMITS, ...options });
+export const runOk = (argv: Argv, options: ProcessOptions = {}): Promise<string> => runProgramOk(argv, { ...LIMITS, ...options });
+
+/** Reports a failure that has no caller to be thrown to. */
+export type OnProblem = (what: string, error: unknown) => void;
+
+/** Runs a short command of a tool that need not be installed. @returns undefined when it is missing or could not be run */
+export async function runIfInstalled(argv: Argv, onProblem: OnProblem): Promise<ProcessResult | undefined> {
+  try {
+    return await ifInstalled(runProgram(argv));
+  } catch (error) {
+    onProblem(`Failed to run ${argv[0]}`, error);
+    return undefined;
+  }
+}
+
+/** Runs one step of many, whose failure must not stop the others. */
+export async function reporting(onProblem: OnProblem, what: string, step: () => Promise<unknown>): Promise<void> {
+  try {
+    await step();
+  } catch (error) {
+    onProblem(what, error);
+  }
+}

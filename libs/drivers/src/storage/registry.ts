@@ -1,0 +1,19 @@
+import { BTRFS } from './btrfs/btrfs.driver.js';
+import type { PoolSpec } from './contract/specs.js';
+import { DIR } from './dir/dir.driver.js';
+import type { DriverOptions, StorageDriver, StorageDriverDefinition } from './driver.js';
+import { LVM } from './lvm/lvm.driver.js';
+import { ZFS } from './zfs/zfs.driver.js';
+
+/** Every storage driver by its name, in the order in which the API and `incus admin doctor` list them. */
+export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS].map((one) => [one.name, one]));
+
+/** The drivers that are usable on this host. */
+export async function loadStorageDrivers(options: DriverOptions): Promise<StorageDriver[]> {
+  const loaded = await Promise.all([...STORAGE_DRIVERS.values()].map((definition) => definition.load(options)));
+  return loaded.filter((driver) => driver !== undefined);
+}
+
+/** Whether all members see the same volumes in a pool. Works for a pool that is unusable on this host. */
+export const isSharedPool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
+  STORAGE_DRIVERS.get(driver)?.capabilities(config).shared === true;

@@ -1,0 +1,118 @@
+import { join } from 'node:path';
+import { Fault, notFound } from '@incus/base/fault.js';
+import type { CopySource, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
+import type { ContentCheck } from '../layout/content-check.js';
+import { FOLDERS, FORMER, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
+import { checkChange } from '../trees/foreign-objects.js';
+import type { OpenPools } from './open-pools.js';
+import { exists } from './tree-paths.js';
+import type { TreeStaging } from './tree-staging.js';
+import type { VolumeFileServers } from './volume-file-servers.js';
+
+/**
+ * Replaces the content of a volume for a restore, refresh or rebuild. The old tree moves to `.former`, where it waits for {@link finish}
+ * or {@link undo}, and a complete new tree takes its path.
+ */
+export class TreeRestores {
+  constructor(
+    private readonly pools: OpenPools,
+    private readonly staging: TreeStaging,
+    private readonly files: VolumeFileServers,
+    private readonly check: ContentCheck,
+  ) {}
+
+  restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void> {
+    return this.keepingLimit(pool, snapshot, async () => {
+      if (!(await isDirectory(snapshotPath(pool, snapshot)))) throw notFound('Snapshot not found');
+      await this.copyOver(pool, snapshot, { pool, from: snapshot }, signal, 'restore');
+    });
+  }
+
+  replace(pool: PoolSpec, volume: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
+    return this.keepingLimit(pool, volume, () => this.copyOver(pool, volume, source, signal, 'replace'));
+  }
+
+  /** Replaces the volume's tree by one that was received. */
+  async swap(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
+    await this.requireFinished(pool, volume);
+    // A long transfer would never finish if each snapshot that a tool like sanoid takes during it blocked the swap.
+    await checkChange(await this.pools.trees(pool), pool, volume, { action: 'replace', setsAside: true });
+    await this.exchange(pool, volume, staged);
+  }
+
+  async finish(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const trees = await this.pools.trees(pool);
+    const former = this.formerPath(pool, volume);
+    if (this.pools.stranded.has(former))
+      throw new Fault('internal', `Volume "${volume.diskName}" was not put back after an interrupted restore`);
+    await trees.discard(former);
+  }
+
+  async undo(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const former = this.formerPath(pool, volume);
+    if (!(await exists(former))) return;
+    const trees = await this.pools.trees(pool);
+    const path = volumePath(pool, volume);
+    await trees.discard(path);
+    await trees.move(former, path);
+    this.pools.stranded.delete(former);
+  }
+
+  private async copyOver(
+    pool: PoolSpec,
+    target: VolumeRef,
+    source: CopySource,
+    signal: AbortSignal,
+    action: 'replace' | 'restore',
+  ): Promise<void> {
+    await this.requireFinished(pool, target);
+    await checkChange(await this.pools.trees(pool), pool, target, { action });
+    const place = async (staged: string): Promise<void> => {
+      await this.check.admit(pool, target, staged, 'pool');
+      await this.exchange(pool, target, staged);
+    };
+    if (source.pool.path === pool.path) await this.staging.copy(pool, source, signal, place);
+    else await this.staging.copyLike(pool, target, source, signal, place);
+  }
+
+  private async exchange(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
+    const [former, path] = [this.formerPath(pool, volume), volumePath(pool, volume)];
+    const trees = await this.pools.trees(pool);
+    await trees.carrySettings?.(path, staged);
+    await this.files.end(path);
+    await trees.move(path, former);
+    try {
+      await trees.move(staged, path);
+    } catch (error) {
+      await trees.move(former, path);
+      throw error;
+    }
+  }
+
+  /** Applies the volume's quota and keys to its new tree, which starts without them. */
+  private async keepingLimit(pool: PoolSpec, volume: VolumeRef, work: () => Promise<void>): Promise<void> {
+    const { limits } = await this.pools.open(pool);
+    if (limits === undefined) return work();
+    const path = volumePath(pool, volume);
+    const bytes = await limits.limitOf(path);
+    await work();
+    const stored = pool.storedVolume?.(volume);
+    try {
+      if (stored !== undefined) await limits.configure?.(path, stored);
+      if (bytes !== undefined && bytes !== (await limits.limitOf(path))) await limits.limit(path, bytes, stored);
+    } catch (error) {
+      await this.undo(pool, volume);
+      throw error;
+    }
+  }
+
+  /** The former content of an earlier restore may be the only good copy. The next start of the daemon decides which one stays. */
+  private async requireFinished(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const former = this.formerPath(pool, volume);
+    if (await exists(former)) throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
+  }
+
+  private formerPath(pool: PoolSpec, volume: VolumeRef): string {
+    return join(this.pools.ownRoot(pool), FORMER, `${FOLDERS[volume.type]}.${volume.diskName}`);
+  }
+}

@@ -1,0 +1,163 @@
+import { mkdir, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
+import { DISK_FILE, type VolumeDisk } from '../../disk/disk-file.js';
+import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
+import type { Transfers } from '../contract/transfers.js';
+import { requireNoChildren, type Volumes } from '../contract/volumes.js';
+import { fitContent } from '../layout/volume-content.js';
+import {
+  closeVolume,
+  freeVolumePath,
+  isDirectory,
+  presentVolume,
+  snapshotPath,
+  snapshotsPath,
+  sourcePath,
+  volumePath,
+} from '../layout/volume-layout.js';
+import { receiveDisk, sendDisk } from '../transport/disk-transfer.js';
+import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
+import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
+import { limitInAdvance } from '../trees/back-end.js';
+import type { Trees } from '../trees/trees.js';
+import type { NativeStreams, TreeParts } from './tree-parts.js';
+import { removeIfEmpty } from './tree-paths.js';
+
+/** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
+export class TreeTransfers implements Transfers {
+  readonly replicate: Transfers['replicate'];
+
+  constructor(
+    private readonly parts: Pick<TreeParts, 'pools' | 'restores' | 'check' | 'sidecar'>,
+    private readonly volumes: Pick<Volumes, 'activate' | 'hasChildren'>,
+    private readonly streams: NativeStreams | undefined,
+  ) {
+    this.replicate = streams?.replicate?.bind(streams);
+  }
+
+  types(pool: PoolSpec): readonly TransferType[] {
+    return this.streams === undefined ? [rsyncType(pool)] : [this.streams.type, rsyncType(pool)];
+  }
+
+  async canStreamSnapshots(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+    return (await this.streams?.canStreamSnapshots?.(pool, volume)) ?? true;
+  }
+
+  /** Without streams each snapshot is sent whole; the receiving rsync skips what the previous one already brought. */
+  async send(pool: PoolSpec, from: VolumeRef | SnapshotRef, order: SendOrder): Promise<void> {
+    if (this.streams?.type.method === order.type.method) return this.streams.send(pool, from, order);
+    await requireNoChildren({ driver: { volumes: this.volumes }, spec: pool }, from);
+    if (!('snapshot' in from)) await this.volumes.activate(pool, from);
+    const trees = await this.parts.pools.trees(pool);
+    for (const snapshot of order.snapshots) {
+      const path = snapshotPath(pool, { ...from, snapshot });
+      await trees.reach(path);
+      await this.sendTree(path, from, pool, { ...order, isDiskLater: false });
+    }
+    const path = sourcePath({ pool, from });
+    await trees.reach(path);
+    if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order);
+    const still = this.parts.pools.stagingPath(pool, 'send');
+    try {
+      await trees.clone(path, still, order.signal);
+      await this.sendTree(still, from, pool, order);
+    } finally {
+      await trees.discard(still);
+    }
+  }
+
+  async receive(pool: PoolSpec, volume: VolumeSpec, order: ReceiveOrder): Promise<void> {
+    if (this.streams?.type.method === order.type.method) return this.streams.receive(pool, volume, order);
+    const open = await this.parts.pools.open(pool);
+    const { trees } = open;
+    const target = order.refresh ? await presentVolume(pool, volume) : freeVolumePath(pool, volume);
+    const [staged, built] = [this.parts.pools.stagingPath(pool, 'receive'), this.parts.pools.stagingPath(pool, 'received')];
+    const arrived = new Map<string, string>();
+    await mkdir(built, { mode: 0o700 });
+    try {
+      if (order.refresh) await trees.clone(target, staged, order.signal);
+      else await trees.make(staged, volume);
+      await limitInAdvance(open, staged, volume);
+      // Owner and mode come with files, not with a disk.
+      if (order.type.method === 'disk' && !order.refresh) closeVolume(staged, volume);
+      for (const [index, snapshot] of order.snapshots.entries()) {
+        await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
+        const path = join(built, String(index));
+        await trees.clone(staged, path, order.signal);
+        arrived.set(snapshot, path);
+      }
+      for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
+      if (volume.type === 'virtual-machine') await fitContent(staged, volume, trees.disk(staged));
+      await this.place(pool, volume, { trees, staged, arrived, refresh: order.refresh });
+    } finally {
+      await trees.discard(staged);
+      for (const path of arrived.values()) await trees.discard(path);
+      await rmdir(built);
+    }
+  }
+
+  /** Moves the received volume and all its snapshots to their final paths, or none of them. */
+  private async place(
+    pool: PoolSpec,
+    volume: VolumeSpec,
+    made: { readonly trees: Trees; readonly staged: string; readonly arrived: ReadonlyMap<string, string>; readonly refresh: boolean },
+  ): Promise<void> {
+    const { trees, staged, arrived, refresh } = made;
+    await Undo.run(async (undo) => {
+      if (volume.type !== 'custom') closeVolume(staged, volume);
+      if (refresh) {
+        await this.parts.restores.swap(pool, volume, staged);
+        undo.add('restore the previous content', () => this.parts.restores.undo(pool, volume));
+      } else {
+        await trees.move(staged, freeVolumePath(pool, volume), volume);
+        undo.add('remove the volume', () => trees.discard(volumePath(pool, volume)));
+      }
+      if (arrived.size === 0) return;
+      const folder = snapshotsPath(pool, volume);
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      undo.add('remove the snapshot directory', () => removeIfEmpty(folder));
+      for (const [snapshot, path] of arrived) {
+        const target = snapshotPath(pool, { ...volume, snapshot });
+        if (await isDirectory(target)) throw new Fault('conflict', 'A snapshot with that name already exists', { snapshot });
+        await trees.move(path, target);
+        undo.add('remove a snapshot', () => trees.discard(target));
+        await trees.seal(target);
+      }
+    });
+  }
+
+  /** A custom volume is files or a disk; a VM has files beside its disk, which are sent first. */
+  private async sendTree(path: string, { type }: Pick<VolumeRef, 'type'>, pool: PoolSpec, order: SendOrder): Promise<void> {
+    const isDisk = order.type.method === 'disk';
+    if (!isDisk || type !== 'custom') await this.sendFiles(path, pool, order);
+    if (isDisk) await sendDisk(path, order.channel, { ...order, isContentLater: order.isDiskLater });
+  }
+
+  private async sendFiles(path: string, pool: PoolSpec, order: SendOrder): Promise<void> {
+    await sendByRsync(this.parts.sidecar, path, order.channel, {
+      features: order.type.features,
+      bandwidthLimit: pool.config['rsync.bwlimit'] ?? '',
+      allowVanished: order.allowInconsistent,
+      without: order.type.method === 'disk' ? DISK_FILE : undefined,
+      signal: order.signal,
+      onProgress: order.onProgress,
+    });
+  }
+
+  private async receiveTree(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder, disk: VolumeDisk): Promise<void> {
+    const isDisk = order.type.method === 'disk';
+    if (!isDisk || volume.type !== 'custom') await this.receiveFiles(pool, path, volume, order);
+    if (isDisk) await receiveDisk(disk, order.channel, { ...order, bytesMax: order.diskBytesMax });
+  }
+
+  private async receiveFiles(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder): Promise<void> {
+    await receiveByRsync(this.parts.sidecar, path, order.channel, {
+      features: order.type.features,
+      signal: order.signal,
+      onProgress: order.onProgress,
+    });
+    await this.parts.check.admit(pool, volume, path, 'outside');
+  }
+}

@@ -1,0 +1,196 @@
+import { readdir, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Duplex } from 'node:stream';
+import { conflict } from '@incus/base/fault.js';
+import { invariant } from '@incus/base/invariant.js';
+import { Undo } from '@incus/base/undo.js';
+import { ifPresent } from '../../host/if-present.js';
+import { validateVolumeConfig } from '../config/volume-config.js';
+import type {
+  Config,
+  CopySource,
+  Fill,
+  PoolSpec,
+  SnapshotRef,
+  VolumeContent,
+  VolumeRef,
+  VolumeSpec,
+  VolumeType,
+} from '../contract/specs.js';
+import type { PlannedChange, Volumes } from '../contract/volumes.js';
+import { checkLayout } from '../layout/layout-check.js';
+import { fitContent, makeEmptyContent } from '../layout/volume-content.js';
+import {
+  closeVolume,
+  freeVolumePath,
+  giveToInstance,
+  isDirectory,
+  listVolumes,
+  snapshotPath,
+  snapshotsPath,
+  sourcePath,
+  volumePath,
+} from '../layout/volume-layout.js';
+import { limitInAdvance, limitTo } from '../trees/back-end.js';
+import { checkChange } from '../trees/foreign-objects.js';
+import type { OpenPool } from './open-pools.js';
+import type { TreeParts } from './tree-parts.js';
+import { exists, moveIfNeeded, removeIfEmpty } from './tree-paths.js';
+
+export class TreeVolumes implements Volumes {
+  readonly delegate: Volumes['delegate'];
+
+  constructor(private readonly parts: Omit<TreeParts, 'sidecar'>) {
+    const { backEnd, pools } = parts;
+    if (backEnd.delegate !== undefined) this.delegate = (pool, volume) => pools.open(pool).then(() => backEnd.delegate?.(pool, volume));
+  }
+
+  validate(type: VolumeType, config: Config, name = '', content: VolumeContent = 'filesystem'): void {
+    validateVolumeConfig(type, content, config, name, this.parts.definition.volumeKeys.rules);
+  }
+
+  path(pool: PoolSpec, volume: VolumeRef): string {
+    return volumePath(pool, volume);
+  }
+
+  exists(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+    return isDirectory(volumePath(pool, volume));
+  }
+
+  async list(pool: PoolSpec): Promise<VolumeRef[]> {
+    await this.parts.pools.open(pool);
+    return listVolumes(pool);
+  }
+
+  async activate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await (await this.parts.pools.trees(pool)).activate?.(volumePath(pool, volume));
+  }
+
+  async deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.endFileServers(pool, volume);
+    await (await this.parts.pools.trees(pool)).deactivate?.(volumePath(pool, volume));
+  }
+
+  create(pool: PoolSpec, volume: VolumeSpec, signal: AbortSignal, fill?: Fill): Promise<void> {
+    return this.parts.staging.createVolume(pool, volume, signal, async (open, staged) => {
+      const { trees } = open;
+      await trees.make(staged, volume);
+      await limitInAdvance(open, staged, volume);
+      // Before the content, which may bring its own owner and mode.
+      if (volume.type === 'custom') closeVolume(staged, volume);
+      if (fill === undefined) await makeEmptyContent(volume)(staged, trees.disk(staged));
+      else await this.parts.check.fill(pool, volume, staged, trees.disk(staged), fill);
+      await fitContent(staged, volume, trees.disk(staged));
+    });
+  }
+
+  async copy(pool: PoolSpec, volume: VolumeSpec, source: CopySource, signal: AbortSignal): Promise<void> {
+    const { pools, staging, check } = this.parts;
+    const trees = await pools.trees(pool);
+    const build = async (open: OpenPool, path: string): Promise<void> => {
+      await trees.copy(source, path, signal, volume);
+      await check.admit(pool, volume, path, 'pool');
+      await limitTo(open, path, volume);
+    };
+    const isAtomic = source.pool.path === pool.path && (await trees.clonesAtomically?.(sourcePath(source))) === true;
+    await staging.createVolume(pool, volume, signal, build, isAtomic);
+  }
+
+  async prepare(pool: PoolSpec, volume: VolumeRef, ownerUid: number): Promise<void> {
+    await this.activate(pool, volume);
+    await checkLayout(volumePath(pool, volume), volume);
+    giveToInstance(volumePath(pool, volume), ownerUid);
+  }
+
+  async admit(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.activate(pool, volume);
+    await this.parts.check.admit(pool, volume, volumePath(pool, volume), 'pool');
+  }
+
+  async setSize(pool: PoolSpec, volume: VolumeSpec): Promise<void> {
+    const { trees, limits } = await this.parts.pools.open(pool);
+    const path = volumePath(pool, volume);
+    await trees.activate?.(path);
+    const bytes = await fitContent(path, volume, trees.disk(path));
+    await limits?.limit(path, bytes, volume);
+  }
+
+  async update(pool: PoolSpec, volume: VolumeSpec, before: Config): Promise<void> {
+    const { limits } = await this.parts.pools.open(pool);
+    await limits?.configure?.(volumePath(pool, volume), volume, { ...volume, config: before });
+  }
+
+  async hasChildren(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<boolean> {
+    const { backEnd, pools } = this.parts;
+    if (backEnd.hasChildren === undefined) return false;
+    await pools.open(pool);
+    return backEnd.hasChildren(pool, sourcePath({ pool, from }));
+  }
+
+  async checkForeignObjects(pool: PoolSpec, target: VolumeRef | SnapshotRef, change: PlannedChange): Promise<void> {
+    await checkChange(await this.parts.pools.trees(pool), pool, target, change);
+  }
+
+  async rename(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
+    invariant(from.type === to.type, 'a volume keeps its type');
+    const target = freeVolumePath(pool, to);
+    const trees = await this.parts.pools.trees(pool);
+    await checkChange(trees, pool, from, { action: 'rename' });
+    await this.endFileServers(pool, from);
+    await Undo.run(async (undo) => {
+      await trees.move(volumePath(pool, from), target);
+      undo.add('rename the volume back', () => trees.move(target, volumePath(pool, from)));
+      await moveIfNeeded(trees, snapshotsPath(pool, from), snapshotsPath(pool, to));
+    });
+  }
+
+  async finishRename(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
+    const trees = await this.parts.pools.trees(pool);
+    // If both exist, nothing was renamed, and `to` is a different volume.
+    if ((await this.exists(pool, from)) && (await this.exists(pool, to))) return;
+    await moveIfNeeded(trees, volumePath(pool, from), volumePath(pool, to));
+    const [source, target] = [snapshotsPath(pool, from), snapshotsPath(pool, to)];
+    if (trees.movesSnapshotsTogether === true || !(await exists(target))) return moveIfNeeded(trees, source, target);
+    // Some of the snapshots were moved before the crash.
+    for (const name of (await ifPresent(readdir(source))) ?? []) await trees.move(join(source, name), join(target, name));
+    await removeIfEmpty(source);
+  }
+
+  async delete(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const trees = await this.parts.pools.trees(pool);
+    const snapshots = snapshotsPath(pool, volume);
+    if (await isDirectory(snapshots)) {
+      if ((await readdir(snapshots)).length > 0) throw conflict('Cannot remove a volume that has snapshots');
+      await rmdir(snapshots);
+    }
+    await this.parts.files.end(volumePath(pool, volume));
+    await trees.discard(volumePath(pool, volume));
+  }
+
+  replace(pool: PoolSpec, volume: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
+    return this.parts.restores.replace(pool, volume, source, signal);
+  }
+
+  finishRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    return this.parts.restores.finish(pool, volume);
+  }
+
+  undoRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    return this.parts.restores.undo(pool, volume);
+  }
+
+  async openFiles(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<Duplex> {
+    if ('snapshot' in from) await (await this.parts.pools.trees(pool)).reach(snapshotPath(pool, from));
+    else await this.activate(pool, from);
+    return this.parts.files.open(pool, from);
+  }
+
+  async usageBytes(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<number | undefined> {
+    const { limits } = await this.parts.pools.open(pool);
+    return limits?.exclusiveBytes(sourcePath({ pool, from }));
+  }
+
+  private async endFileServers(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    for (const path of [volumePath(pool, volume), snapshotsPath(pool, volume)]) await this.parts.files.end(path);
+  }
+}
