@@ -41,7 +41,7 @@ test.each([
   ...[instance, profile].flatMap((on) => [
     on('security.devlxd', 'use security.guestapi)'),
     on('security.devlxd.images', 'use security.guestapi.images'),
-    on('limits.network.priority', 'use limits.priority of network devices'),
+    on('limits.network.priority', 'use limits.priority of NICs'),
   ]),
   ...['maas.subnet.ipv4', 'maas.subnet.ipv6'].map(nic),
 ] as const)('%s %s %j: %i, %s', async (method, path, body, status, instead) => {

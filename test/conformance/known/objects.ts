@@ -176,7 +176,7 @@ export const OBJECTS: readonly KnownDifference[] = [
     at: 'body.error',
     ours: '"Invalid network name \\"..\\""',
     stock: '"Network interface \\"..\\" already exists"',
-    reason: '6.0 looks for the name below /sys/class/net, where .. is a folder.',
+    reason: '6.0 looks for the name below /sys/class/net, where .. is a directory.',
   },
   {
     exchange: 'networks: POST /1.0/networks {"name":"${bridge}",*',

@@ -11,7 +11,7 @@ export const SERVER: readonly KnownDifference[] = [
   {
     exchange: 'server: GET /1.0/warnings*',
     at: 'body.metadata*',
-    reason: 'Each server warns of what it lacks on this machine. Incus lacks virtual machines where there is no KVM.',
+    reason: 'Each server warns about its own missing features. Incus has no VMs on a host without KVM.',
     comesAndGoes: true,
   },
   {
@@ -19,7 +19,7 @@ export const SERVER: readonly KnownDifference[] = [
     at: 'body.metadata.environment.driver',
     ours: '"lxc | qemu"',
     stock: '"lxc"',
-    reason: 'Incus runs virtual machines only where the kernel has KVM and vhost-vsock. Ours also emulates the processor.',
+    reason: 'Incus runs VMs only where the kernel has KVM and vhost-vsock. This server can also emulate the CPU.',
     comesAndGoes: true,
   },
   {

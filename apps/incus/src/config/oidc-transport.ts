@@ -49,7 +49,7 @@ export class OidcTransport implements Transport {
     await this.renew(offer, tokens.access_token);
     const { body } = request;
     if (body !== undefined && typeof body !== 'string' && !(body instanceof Uint8Array))
-      throw new Error('The login had expired, and is valid again. Repeat the command');
+      throw new Error('The login had expired and was renewed. Run the command again');
     return send(withTokens(request, this.tokens.read()));
   }
 

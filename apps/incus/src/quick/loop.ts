@@ -54,7 +54,7 @@ export function offSignal(number: number, listener: () => void): void {
 
 /** Called by `quick.c` whenever all promises have settled as far as they can. */
 export function turn(): void {
-  if (waiting.size === 0 && timers.size === 0) throw new Error('The command stopped without an end');
+  if (waiting.size === 0 && timers.size === 0) throw new Error('The command stopped before it finished');
   const nextMs = Math.min(...[...timers.values()].map(({ atMs }) => atMs)) - host.now();
   const ready = host.poll([...waiting.keys()], wholeMs(nextMs));
   for (const fd of ready) {

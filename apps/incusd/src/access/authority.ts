@@ -41,7 +41,7 @@ export class Authority {
         : new Set<string>();
       return new Authority(certificate, revoked);
     } catch (cause) {
-      throw new Fault('internal', `Failed to read the certificate authority: ${messageOf(cause)}`, {}, { cause });
+      throw new Fault('internal', `Failed to read the CA: ${messageOf(cause)}`, {}, { cause });
     }
   }
 
@@ -86,7 +86,7 @@ async function revokedBy(authority: X509Certificate, pem: string): Promise<Reado
   const x509 = await import('@peculiar/x509');
   const list = new x509.X509Crl(pem);
   if (!(await list.verify({ publicKey: new x509.X509Certificate(authority.raw) })))
-    throw new Fault('invalid', 'the revocation list is not signed by this authority');
+    throw new Fault('invalid', 'the revocation list is not signed by this CA');
   // The library overlooks the entries of a list without one. The standard wants it, and tools write it.
   if (list.nextUpdate === undefined) throw new Fault('invalid', 'the revocation list has no next update time');
   return new Set(list.entries.map((entry) => plainSerial(entry.serialNumber)));

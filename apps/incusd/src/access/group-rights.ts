@@ -96,8 +96,7 @@ export class GroupRights {
     if (kind === 'oidc') {
       const mode = new ServerConfigValues(serverConfigNow(this.store)).text('authorization.client.oidc');
       if (mode === 'allow') return undefined;
-      if (mode !== 'groups')
-        throw new Fault('forbidden', 'Nobody who logs in with OpenID Connect is let in: authorization.client.oidc is "deny"');
+      if (mode !== 'groups') throw new Fault('forbidden', 'OIDC users have no access: authorization.client.oidc is "deny"');
     }
     if (kind === 'token' && !this.current().tokenNames.has(name)) throw new Fault('forbidden', `Token ${quote(name)} was deleted`);
     const isIn = ({ members }: AuthGroupRecord): boolean =>

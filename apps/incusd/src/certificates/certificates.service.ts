@@ -94,7 +94,7 @@ export class CertificatesService {
     const own = ownCertificate(connection);
     // Asked first: a token that brings nothing is not used up.
     if (connection.certificate === undefined || !this.trust.canBeTrusted(own.fingerprint, connection.certificate))
-      throw new Fault('forbidden', 'Client certificate is not signed by the certificate authority of this server');
+      throw new Fault('forbidden', 'Client certificate is not signed by the CA of this server');
     const used = await this.store.transaction(async (tx) => {
       const token = this.tokens.redeem(tx, shown.token.secret, Date.now());
       const certificate = own;

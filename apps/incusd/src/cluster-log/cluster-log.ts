@@ -11,7 +11,7 @@ import { restoreDatabase } from './restore-database.js';
 import { exportShownCertificate } from './shown-certificate.js';
 import { exportDatabase, recordedIndexIn } from '@incus/db/export/replica-file.js';
 
-export const CLUSTER_USAGE = `Inspects and repairs the cluster database on this machine.
+export const CLUSTER_USAGE = `Inspects and repairs the cluster database on this server.
 Stop the daemon first, except for show, list-database, remove-raft-node and export-database.
 
 Members of the cluster:

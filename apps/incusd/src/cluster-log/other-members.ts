@@ -89,7 +89,7 @@ export function refuseSilence(found: readonly FoundMember[], isForced: boolean):
   const silent = found.filter((one) => one.sign === 'silent');
   if (silent.length === 0 || isForced) return;
   throw refusal(
-    `no answer from ${namesOf(silent)}. If the network is broken, the cluster may still run there, and its changes would be lost. Make sure that these members are switched off, then use --force`,
+    `no answer from ${namesOf(silent)}. If the network is broken, the cluster may still run there, and its changes would be lost. Make sure that these members are powered off, then use --force`,
   );
 }
 

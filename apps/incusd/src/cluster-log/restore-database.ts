@@ -66,7 +66,7 @@ export async function restoreDatabase(
   if (options.isDryRun) return 0;
   if (northbound !== undefined && !options.isForced)
     throw refusal(
-      "if the server that made the export still runs, both servers undo each other's changes in OVN. Make sure that it is switched off, then use --force. For a rehearsal, use --detach-ovn",
+      "if the server that made the export still runs, both servers undo each other's changes in OVN. Make sure that it is powered off, then use --force. For a rehearsal, use --detach-ovn",
     );
   if (!options.isSure) throw invalid('Nothing was changed. Run again with --yes');
   const givenUpAt = new Date().toISOString();

@@ -51,7 +51,7 @@ export class MachineApi {
       try {
         this.stops.push(await driver.listenToGuests(serving));
       } catch (error) {
-        this.log.error({ err: error }, 'virtual machines cannot reach the guest API');
+        this.log.error({ err: error }, 'VMs cannot reach the guest API');
       }
     }
     this.stops.push(this.runtime.onChange((id) => this.follow(id)));
@@ -146,7 +146,7 @@ export class MachineApi {
         void driver
           .notifyGuest(this.specs.known(this.api.instance(id)), event)
           .catch((error: unknown) =>
-            this.log.warn({ instance: record.name, reason: messageOf(error) }, 'could not tell a guest of a change'),
+            this.log.warn({ instance: record.name, reason: messageOf(error) }, 'could not send an event to the VM agent'),
           ),
       end: () => void this.events.delete(id),
     });

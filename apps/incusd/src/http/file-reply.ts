@@ -66,7 +66,7 @@ async function copyTo(response: ServerResponse, file: FileHandle, first: number,
   let sending: Promise<void> = Promise.resolve();
   for (let position = first; position <= last; ) {
     const { bytesRead } = await file.read(ready, 0, Math.min(CHUNK_BYTES, last - position + 1), position);
-    if (bytesRead === 0) throw new Error('the file got shorter while it was read');
+    if (bytesRead === 0) throw new Error('the file was truncated while it was read');
     await sending;
     sending = write(response, ready.subarray(0, bytesRead));
     // Its failure is seen where it is awaited; until then it must not count as unhandled.
@@ -80,7 +80,7 @@ async function copyTo(response: ServerResponse, file: FileHandle, first: number,
 /** Resolves when the bytes have left this process. */
 function write(response: ServerResponse, bytes: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
-    const gone = (): void => reject(new Error('the client went away'));
+    const gone = (): void => reject(new Error('the client disconnected'));
     if (response.destroyed) return gone();
     response.once('close', gone);
     response.write(bytes, (error) => {

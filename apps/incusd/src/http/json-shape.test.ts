@@ -16,7 +16,7 @@ const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
 
 describe('a request body out of all proportion is refused before it is parsed', () => {
   test.each([
-    ['depth', nested(100), `[${nested(100)}]`, 'more than 100 objects and lists inside of each other'],
+    ['depth', nested(100), `[${nested(100)}]`, 'more than 100 levels of nested objects and lists'],
     ['keys', keys(10_000), keys(10_001), 'an object with more than 10000 keys'],
     ['values', `[${'1,'.repeat(109_998)}1]`, `[${'1,'.repeat(109_999)}1]`, 'more than 110000 values'],
   ])('%s', async (_what, good, bad, problem) => {

@@ -60,7 +60,7 @@ export class JsonShape {
 
   private enter(isList: boolean): void {
     this.open.push(isList ? Number.NEGATIVE_INFINITY : 1);
-    if (this.open.length > DEPTH_MAX) this.problem = `more than ${DEPTH_MAX} objects and lists inside of each other`;
+    if (this.open.length > DEPTH_MAX) this.problem = `more than ${DEPTH_MAX} levels of nested objects and lists`;
     this.nextValue();
   }
 

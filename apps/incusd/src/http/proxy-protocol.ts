@@ -45,14 +45,14 @@ function textHeader(said: Buffer): ProxyHeader | undefined {
   if (end < 0 && said.length < TEXT_BYTES_MAX) return undefined;
   const [, family = '', source = ''] = said.subarray(0, Math.max(end, 0)).toString('latin1').split(' ');
   const client = parseIp(source);
-  if (end < 0 || (family !== 'UNKNOWN' && client === undefined)) throw new Error('the PROXY header cannot be read');
+  if (end < 0 || (family !== 'UNKNOWN' && client === undefined)) throw new Error('the PROXY header is malformed');
   return { client: family === 'UNKNOWN' || client === undefined ? undefined : formatIp(client), bytes: end + 2 };
 }
 
 function binaryHeader(said: Buffer): ProxyHeader | undefined {
   const [command, family] = [said.readUInt8(12), said.readUInt8(13) >> 4];
   const bytes = BINARY_HEAD_BYTES + said.readUInt16BE(14);
-  if (command >> 4 !== 2) throw new Error('the PROXY header is of an unknown version');
+  if (command >> 4 !== 2) throw new Error('the PROXY header has an unknown version');
   if (said.length < bytes) return undefined;
   const length = ADDRESS_BYTES[family];
   const isLocal = (command & 0xf) === 0;

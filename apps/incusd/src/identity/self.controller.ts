@@ -29,7 +29,7 @@ export class SelfController {
     const login = this.logins.loginOf(request.raw);
     const notes = [
       ...(login === undefined ? [] : [...login.notes, ...notesOnRights(caller, self)]),
-      ...(caller.scriptlet === undefined ? [] : ['An authorization scriptlet also decides, and may allow less than these roles']),
+      ...(caller.scriptlet === undefined ? [] : ['An authorization scriptlet also applies, and may deny what these roles allow']),
     ];
     return sync({
       ...self,
@@ -43,7 +43,7 @@ export class SelfController {
 function notesOnRights(caller: Caller, { id, groups, roles }: AuthSelf): string[] {
   const authorizer = authorizerOf(caller);
   if (authorizer instanceof OpenFgaAuthorizer)
-    return [`OpenFGA decides, by the tuples of ${quote(authorizer.user)}. Rights on single objects are not listed here`];
+    return [`OpenFGA decides, by the tuples of ${quote(authorizer.user)}. Permissions on single objects are not listed here`];
   if (roles.length > 0) return [];
   if (groups.length > 0) return ['None of your groups has a role. An administrator gives one with: incus auth role add GROUP ROLE OBJECT'];
   return [

@@ -34,7 +34,7 @@ export class ImagePartsController {
   @Serves('imagePart')
   async part({ fingerprint, part }: RequestOf<'imagePart'>): Promise<AnswerTo<'imagePart'>> {
     requireFingerprint(fingerprint);
-    if (part !== 'metadata' && part !== 'rootfs') throw invalid('No such part of an image');
+    if (part !== 'metadata' && part !== 'rootfs') throw invalid('Unknown image part');
     const { metadataPath, rootfsPath } = await this.files.locate(fingerprint);
     const path = part === 'metadata' ? metadataPath : rootfsPath;
     if (path === undefined)

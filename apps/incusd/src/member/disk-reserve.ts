@@ -54,7 +54,7 @@ export class DiskReserve {
     try {
       for (const directory of [this.paths.databases, dirname(this.paths.database)]) writeInPlace(directory);
     } catch (error) {
-      this.log.warn({ err: error }, 'the database stays copy-on-write, so a full disk may end the daemon');
+      this.log.warn({ err: error }, 'the database stays copy-on-write, so a full disk may crash the daemon');
     }
   }
 

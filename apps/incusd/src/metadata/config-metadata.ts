@@ -27,7 +27,7 @@ import { PROJECT_TEXTS } from '../projects/project-texts.js';
 type Checks = Readonly<Record<string, Check>>;
 type Facts = Partial<MetadataConfigKey>;
 
-const USER_KEYS: KeyTexts = { 'user.*': ['Free for your own notes. Lists can be filtered by it.'] };
+const USER_KEYS: KeyTexts = { 'user.*': ['Free-form user data. Lists can be filtered by it.'] };
 const USER_CHECKS: Checks = { 'user.*': anything };
 
 /**
@@ -208,7 +208,7 @@ function storage(): MetadataConfig {
 function pool({ poolKeys, volumeKeys }: StorageDriverDefinition): MetadataConfig[string] {
   const presetTexts = Object.entries({ ...VOLUME_TEXTS, ...volumeKeys.texts }).map(([name, text]): [string, KeyTexts[string]] => [
     `volume.${name}`,
-    text === undefined ? undefined : [`\`${name}\` for volumes without a value of their own.`],
+    text === undefined ? undefined : [`\`${name}\` for volumes that do not set it.`],
   ]);
   const texts = { ...POOL_TEXTS, ...poolKeys.texts, ...Object.fromEntries(presetTexts), ...USER_KEYS };
   return grouped(() => 'common', described({ ...POOL_RULES, ...poolKeys.rules, ...presets(volumeKeys.rules), ...USER_CHECKS }, texts));

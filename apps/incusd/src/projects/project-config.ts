@@ -42,7 +42,7 @@ const isCompression: Check = (value) => (value === '' ? undefined : compressionE
 const isServerName: Check = (value) =>
   URL.canParse(`https://${value}`) && !/[/?#@]/.test(value)
     ? undefined
-    : 'Must be a host name such as images.linuxcontainers.org, with a port or without';
+    : 'Must be a host name such as images.linuxcontainers.org, optionally with a port';
 const blockOr = (...words: readonly string[]): Check => optional(oneOf('block', 'allow', ...words));
 
 const LIMITS: Readonly<Record<string, Check>> = {

@@ -1,7 +1,7 @@
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 
 const allowed = (what: string, initially = '`block`'): readonly [string, string] => [`Whether ${what}: \`allow\` or \`block\`.`, initially];
-const own = (what: string, initially: string): readonly [string, string] => [`Gives the project ${what} of its own.`, initially];
+const own = (what: string, initially: string): readonly [string, string] => [`Gives the project its own ${what}.`, initially];
 
 /** What each key of a project does and what holds while it is not set. Restrictions count with `restricted=true` only. */
 export const PROJECT_TEXTS: KeyTexts = {
@@ -27,9 +27,9 @@ export const PROJECT_TEXTS: KeyTexts = {
   'limits.memory': ['Sum of `limits.memory` of all instances. Each instance then needs the key.', 'no limit'],
   'limits.networks': ['Number of networks.', 'no limit'],
   'limits.processes': ['Sum of `limits.processes` of all instances. Each instance then needs the key.', 'no limit'],
-  'limits.virtual-machines': undefined,
+  'limits.virtual-machines': ['Number of VMs.', 'no limit'],
 
-  'network.hwaddr_pattern': ['Form of the MAC addresses that the server chooses, such as `02:00:01:xx:xx:xx`.', 'that of the server'],
+  'network.hwaddr_pattern': ['Pattern of generated MAC addresses, such as `02:00:01:xx:xx:xx`.', 'that of the server'],
   restricted: ['Turns on the restrictions below.', '`false`'],
   'restricted.backups': allowed('backups can be made'),
   'restricted.cluster.groups': ['Cluster groups that instances may be put in, separated by commas.', 'all'],
@@ -42,29 +42,29 @@ export const PROJECT_TEXTS: KeyTexts = {
     'Which disks may be attached: all (`allow`), those of pools (`managed`) or the root disk only (`block`).',
     '`managed`',
   ],
-  'restricted.devices.disk.paths': ['Folders of the host that disks may come from, separated by commas.', 'all'],
-  'restricted.devices.gpu': undefined,
-  'restricted.devices.infiniband': undefined,
+  'restricted.devices.disk.paths': ['Host directories that disks may come from, separated by commas.', 'all'],
+  'restricted.devices.gpu': allowed('GPUs may be passed through'),
+  'restricted.devices.infiniband': allowed('InfiniBand devices may be attached'),
   'restricted.devices.nic': ['Which networks may be used: all (`allow`), managed ones (`managed`) or none (`block`).', '`managed`'],
-  'restricted.devices.pci': undefined,
+  'restricted.devices.pci': allowed('PCI devices may be passed through'),
   'restricted.devices.proxy': allowed('proxy devices may be attached'),
   'restricted.devices.unix-block': allowed('block devices of the host may be attached'),
   'restricted.devices.unix-char': allowed('character devices of the host may be attached'),
-  'restricted.devices.unix-hotplug': undefined,
-  'restricted.devices.usb': undefined,
-  'restricted.idmap.gid': ['Groups of the host that `raw.idmap` may map, such as `1000-1010`.', 'none'],
-  'restricted.idmap.uid': ['Users of the host that `raw.idmap` may map, such as `1000-1010`.', 'none'],
+  'restricted.devices.unix-hotplug': allowed('`unix-hotplug` devices may be attached'),
+  'restricted.devices.usb': allowed('USB devices may be passed through'),
+  'restricted.idmap.gid': ['Host GIDs that `raw.idmap` may map, such as `1000-1010`.', 'none'],
+  'restricted.idmap.uid': ['Host UIDs that `raw.idmap` may map, such as `1000-1010`.', 'none'],
   'restricted.images.servers': ['Host names of the servers that images may be downloaded from or pushed to, separated by commas.', 'all'],
   'restricted.networks.access': ['Networks that may be used, separated by commas.', 'all'],
-  'restricted.networks.integrations': undefined,
+  'restricted.networks.integrations': ['Network integrations that may be used, separated by commas.', 'all'],
   'restricted.networks.subnets': [
     'Subnets as `NETWORK:CIDR`, separated by commas. The routes of NICs on a bridge, and the external addresses of OVN networks on an uplink, must lie in them.',
     'no routes on bridges, all addresses of an uplink',
   ],
-  'restricted.networks.uplinks': undefined,
+  'restricted.networks.uplinks': ['Networks that OVN networks may use as their uplink, separated by commas.', 'none'],
   'restricted.networks.zones': ['Network zones that may be used, and in which zones may be created, separated by commas.', 'none'],
   'restricted.snapshots': allowed('snapshots can be taken, or arrive with an instance or volume'),
   'restricted.storage-pools.access': ['Storage pools that may be used, separated by commas. The project does not see others.', 'all'],
-  'restricted.virtual-machines.lowlevel': undefined,
+  'restricted.virtual-machines.lowlevel': allowed('VMs may have `raw.qemu` and other low-level keys'),
   'restricted.virtual-machines.nesting': ['With `block`, each VM needs `security.nesting=false`.', '`allow`'],
 };

@@ -20,7 +20,7 @@ export class HostWarnings {
     try {
       for (const kind of missingControllers(await detectCgroups())) this.warnings.report({ kind, message: MESSAGES[kind] ?? '' });
     } catch (error) {
-      this.log.warn({ err: error }, 'could not read the control groups of this host');
+      this.log.warn({ err: error }, 'could not read the cgroups of this host');
     }
     const lack = await lackOfApparmor();
     if (lack !== undefined) this.warnings.report({ kind: 'appArmorNotAvailable', message: `${lack.reason}. ${lack.advice}` });

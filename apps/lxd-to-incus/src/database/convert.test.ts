@@ -105,7 +105,7 @@ test('rows of LXD 4.0 get what later versions added', () => {
   ]);
   expect(said).toEqual([
     'change: server configuration key "core.trust_password" is not taken over (removed, use trust tokens)',
-    'change: profile "default" loses the key "limits.network.priority" (removed, use limits.priority of network devices)',
+    'change: profile "default" loses the key "limits.network.priority" (removed, use limits.priority of NICs)',
   ]);
   taken.close();
 });

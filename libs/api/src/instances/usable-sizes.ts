@@ -25,7 +25,7 @@ function requireAtLeast(key: string, value: string | undefined, least: number, s
   const bytes = bytesOf(value) ?? 0;
   if (value === undefined || bytes === 0 || bytes >= least) return;
   const minimum = least < MIB ? `${least / 1024}KiB` : `${least / MIB}MiB`;
-  const hint = /^\d+$/.test(value) ? `. A number without a unit counts bytes: did you mean ${value}${suggest(bytes)}?` : '';
+  const hint = /^\d+$/.test(value) ? `. A number without a unit is in bytes: did you mean ${value}${suggest(bytes)}?` : '';
   throw invalid(`${key} ${quote(value)} is too small: the minimum is ${minimum}${hint}`, { key });
 }
 

@@ -22,7 +22,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Address to which every record of the audit log is [sent](identity.md#send-records-to-another-system), once there is a secret too.',
 
   'authorization.client.oidc':
-    'What people may do who log in with OpenID Connect: everything (`allow`), nothing (`deny`), or what their groups may (`groups`). The first group sets it to `groups`, unless it is set.',
+    'Access of OIDC users: full (`allow`), none (`deny`), or the roles of their groups (`groups`). The first group sets it to `groups`, unless it is set.',
   'authorization.scriptlet':
     'Starlark program that must allow every request of a remote client: an [authorization scriptlet](identity.md#authorization-scriptlets).',
 
@@ -35,17 +35,17 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'cluster.max_standby': 'Number of members that hold a copy of the database and can replace a voter.',
   'cluster.max_voters': 'Number of members that vote on changes of the database; an odd number.',
   'cluster.offline_threshold': 'Seconds without an answer after which a member counts as offline.',
-  'cluster.rebalance.batch': 'Number of virtual machines that are moved at a time.',
-  'cluster.rebalance.cooldown': 'How long a machine stays where it was moved to.',
-  'cluster.rebalance.interval': 'Minutes between two looks at how busy the members are; `0` turns this off.',
-  'cluster.rebalance.threshold': 'By how many percent the idlest member has to be less busy than the busiest before machines are moved.',
+  'cluster.rebalance.batch': 'Number of VMs that rebalancing moves at a time.',
+  'cluster.rebalance.cooldown': 'Minimum time before rebalancing moves the same VM again.',
+  'cluster.rebalance.interval': 'Minutes between two checks of the load of the members; `0` turns rebalancing off.',
+  'cluster.rebalance.threshold': 'Load difference in percent between the busiest and the idlest member at which VMs are moved.',
 
-  'core.bgp_address': 'Address and port at which BGP neighbours of networks (`bgp.peers.*`) connect, such as `:179`.',
-  'core.bgp_asn': 'Number of the autonomous system that all members belong to.',
-  'core.bgp_routerid': 'Identifies this member to BGP neighbours, as an IPv4 address.',
+  'core.bgp_address': 'Address and port at which BGP peers of networks (`bgp.peers.*`) connect, such as `:179`.',
+  'core.bgp_asn': 'BGP autonomous system number (ASN) of all members.',
+  'core.bgp_routerid': 'BGP router ID of this member, as an IPv4 address.',
   'core.debug_address': undefined,
-  'core.dns_address': 'Address and port at which network zones can be transferred by DNS servers.',
-  'core.https_address': 'Address and port of the API for other machines. Without it only this machine can use the API.',
+  'core.dns_address': 'Address and port for DNS zone transfers (AXFR, IXFR) of network zones.',
+  'core.https_address': 'Address and port of the HTTPS API. Without it, the API is served only on the Unix socket.',
   'core.https_allowed_credentials': 'Lets pages of `core.https_allowed_origin` use the certificate of the browser.',
   'core.https_allowed_headers': 'Headers that pages of other origins may send (`Access-Control-Allow-Headers`).',
   'core.https_allowed_methods': 'Methods that pages of other origins may use (`Access-Control-Allow-Methods`).',
@@ -57,15 +57,15 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.metrics_address': 'Address and port for metrics only.',
   'core.metrics_authentication': 'Whether metrics need a client certificate.',
   'core.proxy_http':
-    'Proxy for outgoing HTTP: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTP_PROXY` counts.',
+    'Proxy for outgoing HTTP: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTP_PROXY` applies.',
   'core.proxy_https':
-    'Proxy for outgoing HTTPS: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTPS_PROXY` counts.',
+    'Proxy for outgoing HTTPS: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTPS_PROXY` applies.',
   'core.proxy_ignore_hosts': 'Hosts, domains and subnets that are reached without a proxy, separated by commas.',
   'core.remote_token_expiry': 'Lifetime of a token for a new client. Without it tokens do not expire.',
   'core.shutdown_timeout': 'Minutes that a shutdown waits for running operations.',
   'core.storage_buckets_address': undefined,
   'core.syslog_socket': 'Opens a socket for log messages of other programs, and publishes them as events.',
-  'core.trust_ca_certificates': 'Trusts every client whose certificate was signed by the authority in `server.ca`.',
+  'core.trust_ca_certificates': 'Trusts every client whose certificate was signed by the CA in `server.ca`.',
 
   'images.auto_update_cached': 'Updates images that were downloaded for an instance.',
   'images.auto_update_interval': 'Hours between two checks for newer versions of images; `0` turns them off.',
@@ -74,26 +74,24 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'images.remote_cache_expiry': 'Days after which an unused downloaded image is deleted.',
 
   'instances.lxcfs.per_instance': undefined,
-  'instances.nic.host_name':
-    'Names of network interfaces of instances on the host: `random`, or `mac` for names made from the MAC address.',
-  'instances.placement.scriptlet': 'Program in Starlark that chooses the member for a new instance.',
+  'instances.nic.host_name': 'Host-side interface names of NICs: `random`, or `mac` for names made from the MAC address.',
+  'instances.placement.scriptlet': 'Starlark scriptlet that chooses the member for a new instance.',
 
-  'loki.api.ca_cert':
-    'Certificate of the authority that signed that of Loki, in PEM. While it is unset, the authorities of the system count.',
+  'loki.api.ca_cert': 'CA certificate for Loki, in PEM. Default: the CAs of the system.',
   'loki.api.url': 'Address of a Loki server, such as `https://loki.example.org:3100`. Each member sends its events there.',
   'loki.auth.password': 'Password for Loki.',
   'loki.auth.username': 'User name for Loki.',
-  'loki.instance': 'Value of the label `instance`. While it is unset, that is the name of the member, or of the host.',
+  'loki.instance': 'Value of the label `instance`. Default: the name of the member, or of the host.',
   'loki.labels':
     'Keys of events that become labels in Loki, such as `requester-username`, separated by commas. The others are part of the line.',
-  'loki.loglevel': 'Least important level that is sent to Loki.',
+  'loki.loglevel': 'Minimum log level that is sent to Loki.',
   'loki.types': 'Types of events that are sent to Loki: `lifecycle`, `logging` and `network-acl`.',
 
-  'network.hwaddr_pattern': 'Form of the MAC addresses that the server chooses; each `x` stands for any digit.',
+  'network.hwaddr_pattern': 'Pattern of generated MAC addresses; each `x` stands for any digit.',
   'network.ovn.ca_cert': 'CA certificate for OVN, in PEM. Default: `/etc/ovn/ovn-central.crt`.',
-  'network.ovn.client_cert': 'Certificate that the server shows to OVN, in PEM. Default: `/etc/ovn/cert_host`.',
+  'network.ovn.client_cert': 'Client certificate for OVN, in PEM. Default: `/etc/ovn/cert_host`.',
   'network.ovn.client_key': 'Key of `network.ovn.client_cert`, in PEM. Default: `/etc/ovn/key_host`.',
-  'network.ovn.integration_bridge': 'Bridge of Open vSwitch that OVN connects instances through.',
+  'network.ovn.integration_bridge': 'Open vSwitch bridge that OVN connects instances through.',
   'network.ovn.northbound_connection':
     'Northbound database of OVN, such as `ssl:192.0.2.1:6641,ssl:192.0.2.2:6641`. The first address that answers is used.',
   'network.ovs.connection': 'Database of the Open vSwitch on this server.',
@@ -101,17 +99,16 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'oidc.accept_id_tokens': 'Whether ID tokens pass as access tokens. Only for an issuer whose access tokens have the claims of ID tokens.',
   'oidc.audience': 'Audience that access tokens must name. While it is unset, they must be issued for `oidc.client.id`.',
   'oidc.claim':
-    'Claim that holds the name of the user. While it is unset, that is the e-mail address, or the subject if there is none or it is marked as not verified.',
-  'oidc.client.id': 'Identifier of this server or cluster at the OpenID Connect issuer.',
-  'oidc.client.secret': 'Secret of the client, if the issuer wants one for logins of browsers.',
+    'Claim that holds the name of the user. Default: the e-mail address, or the subject if there is none or it is marked as not verified.',
+  'oidc.client.id': 'OIDC client ID of this server or cluster.',
+  'oidc.client.secret': 'OIDC client secret, if the issuer requires one for browser logins.',
   'oidc.groups.claim': 'Claim that lists the groups of a user at the issuer. Members named `claim/GROUP` are found by it.',
-  'oidc.issuer': 'Address of the OpenID Connect issuer. People can log in once this and `oidc.client.id` are set.',
+  'oidc.issuer': 'URL of the OpenID Connect (OIDC) issuer. Users can log in once this and `oidc.client.id` are set.',
   'oidc.scopes': 'Scopes that logins ask for, separated by commas.',
 
   'openfga.api.token': 'Token for the OpenFGA server.',
-  'openfga.api.url':
-    'Address of an OpenFGA server, which says what people may do who log in with OpenID Connect. It is asked once all three keys are set.',
-  'openfga.store.id': 'Store of the OpenFGA server that holds the rights.',
+  'openfga.api.url': 'URL of an OpenFGA server that authorizes OIDC users. It is used once all three keys are set.',
+  'openfga.store.id': 'ID of the OpenFGA store that holds the permissions.',
 
   'storage.backups_volume': 'Custom volume, as `POOL/VOLUME`, in which this member keeps backups.',
   'storage.images_volume': 'Custom volume, as `POOL/VOLUME`, in which this member keeps images.',
@@ -119,19 +116,18 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
 
 /** Of `LOGGING_KEYS`. */
 export const LOGGING_TEXTS: Readonly<Record<string, string>> = {
-  'lifecycle.projects': 'Projects whose lifecycle events are sent, separated by commas. While it is unset, those of all projects are.',
-  'lifecycle.types': 'Beginnings of the actions that are sent, such as `instance-,project-`. While it is unset, all are.',
-  'logging.level': 'Least important level of log messages that is sent.',
+  'lifecycle.projects': 'Projects whose lifecycle events are sent, separated by commas. Default: all projects.',
+  'lifecycle.types': 'Prefixes of the actions that are sent, such as `instance-,project-`. Default: all actions.',
+  'logging.level': 'Minimum log level that is sent.',
   'target.address':
     'Where events are sent: the URL of Loki or of a webhook, or `HOST:PORT` of a syslog server, with `tcp://` or `tls://` before it unless it is UDP.',
-  'target.ca_cert':
-    'Certificate of the authority that signed that of the target, in PEM. While it is unset, the authorities of the system count.',
-  'target.facility': 'Syslog: facility of the messages, such as `auth` or `local0`. While it is unset, that is `daemon`.',
-  'target.instance': 'Loki: value of the label `instance`. While it is unset, that is the name of the member, or of the host.',
+  'target.ca_cert': 'CA certificate for the target, in PEM. Default: the CAs of the system.',
+  'target.facility': 'Syslog: facility of the messages, such as `auth` or `local0`. Default: `daemon`.',
+  'target.instance': 'Loki: value of the label `instance`. Default: the name of the member, or of the host.',
   'target.labels': 'Loki: keys of events that become labels, separated by commas.',
   'target.password': 'Loki and webhook: password.',
   'target.secret': 'Webhook: key that signs the events: `whsec_` and 24 to 64 random bytes in Base64.',
-  'target.retry': 'Attempts to send an event, one every 10 seconds. While it is unset, events wait until the target takes them.',
+  'target.retry': 'Attempts to send an event, one every 10 seconds. Default: until the target accepts the event.',
   'target.type': 'Kind of the target: `loki`, `syslog` or `webhook`.',
   'target.username': 'Loki and webhook: user name.',
   types: 'What is sent: `lifecycle`, `logging`, `network-acl`, and `audit` for records of the audit log.',

@@ -6,7 +6,7 @@ export const DEFAULT_MAC_PATTERN = '10:66:6a:xx:xx:xx';
 export const isMacPattern: Check = (value) => {
   if (!/^[0-9a-fx]{2}(:[0-9a-fx]{2}){5}$/i.test(value))
     return 'Invalid MAC address pattern, must be 6 bytes (hex characters or `x` to denote a wildcard) separated by colons';
-  return /^.[13579bdf]/i.test(value) ? 'Invalid MAC address pattern: an odd first byte makes multicast addresses' : undefined;
+  return /^.[13579bdf]/i.test(value) ? 'Invalid MAC address pattern: an odd first byte gives multicast addresses' : undefined;
 };
 
 /** A unicast address. @param digits At least 12 hex digits, which replace the wildcards in their order. */

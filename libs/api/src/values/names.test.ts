@@ -82,7 +82,7 @@ describe('names', () => {
     expect(deviceNameError('eth0')).toBeUndefined();
     expect(deviceNameError('a/b:c_d.e')).toBeUndefined();
     expect(deviceNameError('.x')).toBe('Name must not start with "." character');
-    expect(deviceNameError('a/../b')).toBe('Name must not contain ".." as a path step');
+    expect(deviceNameError('a/../b')).toBe('Name must not contain ".." as a path component');
     expect(deviceNameError('a b')).toBe(
       'Name can only contain alphanumeric, forward slash, hyphen, colon, underscore and full stop characters',
     );

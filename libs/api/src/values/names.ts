@@ -112,7 +112,7 @@ export const deviceNameError: Check = (name) => {
     return 'Name can only contain alphanumeric, forward slash, hyphen, colon, underscore and full stop characters';
   }
   // Device names become file names; 6.0 lets a step in the middle pass.
-  return name.split('/').includes('..') ? 'Name must not contain ".." as a path step' : undefined;
+  return name.split('/').includes('..') ? 'Name must not contain ".." as a path component' : undefined;
 };
 
 /** Key of a device that is being added. Names with slashes, which 6.0 took, stay where they are; 7.0 takes no new ones. */

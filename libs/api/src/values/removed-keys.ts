@@ -15,7 +15,7 @@ const REMOVED_KEYS: Readonly<Record<Subject, readonly (readonly [string, string]
   instance: [
     ['security.devlxd', 'removed, use security.guestapi'],
     ['security.devlxd.images', 'removed, use security.guestapi.images'],
-    ['limits.network.priority', 'removed, use limits.priority of network devices'],
+    ['limits.network.priority', 'removed, use limits.priority of NICs'],
   ],
   device: [['maas.', MAAS]],
   network: [

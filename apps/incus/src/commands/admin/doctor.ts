@@ -13,14 +13,14 @@ const WIDTH = 70;
 export const doctor = command({
   name: 'doctor',
   usage: '[<remote>:]',
-  short: 'Show what the host can do and what it lacks',
-  long: `Show what the host can do and what it lacks
+  short: 'Check the host for missing features and packages',
+  long: `Check the host for missing features and packages
 
 The daemon checks its host for containers, VMs, networks and storage, and names
 the package or setting that fixes each problem. It changes nothing.
 
 A warning is a missing optional feature; an error is something that the server needs.
-The exit status is 2 if there is an error, and 1 if the server cannot be asked.`,
+The exit status is 2 if there is an error, and 1 if the server cannot be reached.`,
   arity: [0, 1],
   flags: {
     format: formatFlag(),

@@ -196,9 +196,9 @@ async function askDaemon(preseed: InitPreseed, server: Server): Promise<void> {
   if (inUserNamespace()) {
     print(`
 This server seems to run in an unprivileged container. By default, such a
-container has too few user and group ids for unprivileged containers inside it.
+container has too few UIDs and GIDs for unprivileged containers inside it.
 
-Nested containers can use the ids of this container instead. This is less
+Nested containers can use the ID map of this container instead. This is less
 secure: a process that escapes from a nested container could attack this one.
 
 `);

@@ -165,7 +165,7 @@ async function applyCertificate(client: IncusClient, entry: CertificatesPost): P
   const body = { ...entry, certificate: entry.certificate.replace(/-----[^-]+-----|\s/g, '') };
   const added = client.post('/1.0/certificates', body).catch((error: unknown) => {
     if (!hasStatus(error, 409)) throw error;
-    printWarning(`Certificate ${quoted(entry.name)} is trusted already, and was left unchanged`);
+    printWarning(`Certificate ${quoted(entry.name)} is already trusted and was left unchanged`);
   });
   await attempt(`Failed to add certificate ${quoted(entry.name)}`, added);
 }

@@ -32,10 +32,10 @@ const list = command({
   name: 'list',
   aliases: ['ls'],
   usage: '[<remote>:]',
-  short: 'List the newest changes',
-  long: `List the newest changes
+  short: 'List the newest audit records',
+  long: `List the newest audit records
 
-DONE is the end of an operation that a request began. The result "unknown" is of a request during which the daemon ended.
+DONE marks the end of a background operation. The result "unknown" means that the daemon stopped during the request.
 
 Default column layout: iturox
 
@@ -53,7 +53,7 @@ Columns (-c):
   flags: {
     columns: columnsFlag(DEFAULT_COLUMNS),
     format: formatFlag(),
-    limit: textFlag('How many (at most 1000)', { initial: '50' }),
+    limit: textFlag('Number of records (at most 1000)', { initial: '50' }),
     user: textFlag('Only changes by this user, or by the certificate with this fingerprint'),
   },
   check: (flags) => checkListFormat(flags.format),
@@ -70,7 +70,7 @@ Columns (-c):
 const exportAll = command({
   name: 'export',
   usage: '[<remote>:]',
-  short: 'Print all records, one in a line as JSON',
+  short: 'Print all audit records as JSON, one per line',
   example: 'incus audit export > audit.jsonl',
   arity: [0, 1],
   async run({ cli, args }) {
@@ -87,7 +87,7 @@ const verifyAll = command({
   long: `Check the audit log for changed or missing records
 
 Prints the number and hash of the last record. Anyone with write access to the database could replace the whole log. To notice that, store
-this line on another machine, and pass it to the next check with --known.`,
+this line on a different host, and pass it to the next check with --known.`,
   example: `incus audit verify
 incus audit verify --known 812:5f0c…
 incus audit verify --file audit.jsonl`,
@@ -105,4 +105,4 @@ incus audit verify --file audit.jsonl`,
   },
 });
 
-export const audit = group({ name: 'audit', short: 'Show who changed what', commands: [exportAll, list, verifyAll] });
+export const audit = group({ name: 'audit', short: 'List, export and verify the audit log', commands: [exportAll, list, verifyAll] });

@@ -29,7 +29,7 @@ function recordOf(line: string, place: string): AuditRecord {
   } catch (error) {
     cause = error;
   }
-  throw new Error(`${place} is not an audit record. Use the output of "incus audit export", with one record in each line`, { cause });
+  throw new Error(`${place} is not an audit record. Use the output of "incus audit export", with one record per line`, { cause });
 }
 
 /** `NUMBER:HASH` from the saved output of an earlier check. A damaged text must not be reported as a damaged log. */

@@ -5,4 +5,8 @@ import { roles } from './role.js';
 import { tokens } from './token.js';
 import { whoami } from './whoami.js';
 
-export const auth = group({ name: 'auth', short: 'Manage who may do what', commands: [groups, identities, roles, tokens, whoami] });
+export const auth = group({
+  name: 'auth',
+  short: 'Manage authorization groups, roles and API tokens',
+  commands: [groups, identities, roles, tokens, whoami],
+});

@@ -45,7 +45,7 @@ export async function listGroups(client: IncusClient): Promise<AuthGroup[]> {
 const create = command({
   name: 'create',
   usage: KIND.usage,
-  short: 'Create a group of people and programs',
+  short: 'Create an authorization group',
   example: `incus auth group create developers
 incus auth role add developers operator project/web
 incus auth identity add developers oidc/alice@example.org
@@ -76,8 +76,8 @@ const list = command({
   name: 'list',
   aliases: ['ls'],
   usage: '[<remote>:]',
-  short: 'List groups of people and programs',
-  long: `List groups of people and programs
+  short: 'List authorization groups',
+  long: `List authorization groups
 
 Default column layout: ndmr
 
@@ -98,7 +98,7 @@ Columns (-c):
 
 export const groups = group({
   name: 'group',
-  short: 'Manage groups of people and programs',
+  short: 'Manage authorization groups',
   commands: [
     create,
     deleteVerb(KIND, { title: 'Group' }),

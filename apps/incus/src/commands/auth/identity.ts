@@ -9,16 +9,16 @@ import { changeGroup } from './group.js';
 import { refuseProjectFlag, ROLE_ON_PROJECT } from './project-flag.js';
 
 const IDENTITIES = `Identities:
-  oidc/NAME         a person who logs in with OpenID Connect
-  claim/GROUP       everybody in that group at the OpenID Connect issuer
+  oidc/NAME         a user who logs in with OIDC
+  claim/GROUP       every user in that group at the OIDC issuer
   tls/FINGERPRINT   a restricted client certificate
-  token/NAME        a program with that token`;
+  token/NAME        an API token`;
 
 const add = command({
   name: 'add',
   usage: '[<remote>:]<group> <identity>...',
-  short: 'Add people and programs to a group',
-  long: `Add people and programs to a group\n\n${IDENTITIES}`,
+  short: 'Add identities to a group',
+  long: `Add identities to a group\n\n${IDENTITIES}`,
   example: 'incus auth identity add developers oidc/alice@example.org claim/engineering',
   arity: [2, -1],
   async run({ cli, args }) {
@@ -34,7 +34,7 @@ const add = command({
 const remove = command({
   name: 'remove',
   usage: '[<remote>:]<group> <identity>...',
-  short: 'Remove people and programs from a group',
+  short: 'Remove identities from a group',
   arity: [2, -1],
   async run({ cli, args }) {
     const removed = args.slice(1);
@@ -78,4 +78,4 @@ Columns (-c):
   },
 });
 
-export const identities = group({ name: 'identity', short: 'Manage who is in which group', commands: [add, list, remove] });
+export const identities = group({ name: 'identity', short: 'Manage the members of authorization groups', commands: [add, list, remove] });

@@ -9,7 +9,7 @@ import { printObjects } from '../objects/listing.js';
 import { changeGroup, listGroups } from './group.js';
 import { refuseProjectFlag, ROLE_ON_PROJECT } from './project-flag.js';
 
-const OBJECTS = `Roles, each with what those before it allow:
+const OBJECTS = `Roles (each includes the roles above it):
   viewer    look at everything but files and consoles
   user      use instances: exec, console, files
   operator  create, change and delete instances, volumes, images, profiles, networks
@@ -18,7 +18,7 @@ const OBJECTS = `Roles, each with what those before it allow:
 
 Objects:
   server                          everything
-  project/NAME                    a project with all that is in it
+  project/NAME                    a project and its contents
   instance/NAME                   one instance of the current project (--project)
   image/FINGERPRINT, network/NAME, network_acl/NAME, network_zone/NAME, profile/NAME, storage_volume/POOL/NAME
                                   one object of the current project
@@ -46,8 +46,8 @@ export const roleText = ({ type, project, name }: AuthRole): string => {
 const add = command({
   name: 'add',
   usage: '[<remote>:]<group> <role> <object>',
-  short: 'Give a role to a group',
-  long: `Give a role to a group\n\n${OBJECTS}`,
+  short: 'Grant a role to a group',
+  long: `Grant a role to a group\n\n${OBJECTS}`,
   example: `incus auth role add developers operator project/web
 incus auth role add guests user instance/demo --project web`,
   arity: [3, 3],
@@ -65,7 +65,7 @@ incus auth role add guests user instance/demo --project web`,
 const remove = command({
   name: 'remove',
   usage: '[<remote>:]<group> <role> <object>',
-  short: 'Take a role from a group',
+  short: 'Revoke a role from a group',
   arity: [3, 3],
   async run({ cli, args }) {
     const { client } = await cli.resource(args[0]!);
@@ -95,8 +95,8 @@ const list = command({
   name: 'list',
   aliases: ['ls'],
   usage: '[<remote>:][<group>]',
-  short: 'List the roles of one group or of all',
-  long: `List the roles of one group or of all
+  short: 'List the roles of one group or of all groups',
+  long: `List the roles of one group or of all groups
 
 Default column layout: gro
 
@@ -116,4 +116,4 @@ Columns (-c):
   },
 });
 
-export const roles = group({ name: 'role', short: 'Manage what groups may do', commands: [add, list, remove] });
+export const roles = group({ name: 'role', short: 'Manage the roles of authorization groups', commands: [add, list, remove] });

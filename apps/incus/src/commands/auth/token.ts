@@ -15,15 +15,15 @@ const USAGE = '[<remote>:]<token>';
 const create = command({
   name: 'create',
   usage: USAGE,
-  short: 'Create a token for a program',
-  long: `Create a token for a program
+  short: 'Create an API token',
+  long: `Create an API token
 
-Prints the token, which cannot be shown again. The program sends it as "Authorization: Bearer TOKEN", and may do what its groups may.`,
+Prints the token, which cannot be shown again. A program sends it as "Authorization: Bearer TOKEN" and gets the token's roles.`,
   example: 'incus auth token create ci --groups deployers --expiry 30d',
   arity: [1, 1],
   flags: {
-    groups: textFlag('Groups of the program, separated by commas'),
-    expiry: textFlag('After how long it expires, such as 12H or 30d, or never (default: 90d)'),
+    groups: textFlag('Groups of the token, separated by commas'),
+    expiry: textFlag('Lifetime of the token, such as 12H or 30d, or never (default: 90d)'),
     description: textFlag('Token description'),
   },
   async run({ cli, args, flags }) {
@@ -42,7 +42,7 @@ const remove = command({
   name: 'delete',
   aliases: ['rm'],
   usage: USAGE,
-  short: 'Delete a token, and end what the program has open',
+  short: 'Delete an API token and close its connections',
   arity: [1, 1],
   async run({ cli, args }) {
     const { client, name } = await cli.resource(args[0]!);
@@ -67,8 +67,8 @@ const list = command({
   name: 'list',
   aliases: ['ls'],
   usage: '[<remote>:]',
-  short: 'List tokens of programs',
-  long: `List tokens of programs
+  short: 'List API tokens',
+  long: `List API tokens
 
 Default column layout: ngeu
 
@@ -78,7 +78,7 @@ Columns (-c):
   g - Groups
   c - Creation date
   e - Expiry date
-  u - Last use, to ten minutes`,
+  u - Last use, accurate to ten minutes`,
   arity: [0, 1],
   flags: { columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
   check: (flags) => checkListFormat(flags.format),
@@ -90,4 +90,4 @@ Columns (-c):
   },
 });
 
-export const tokens = group({ name: 'token', short: 'Manage tokens of programs', commands: [create, remove, list] });
+export const tokens = group({ name: 'token', short: 'Manage API tokens', commands: [create, remove, list] });

@@ -10,7 +10,7 @@ export const whoami = command({
   short: 'Show your identity, claims, groups and roles on a server',
   example: `incus auth whoami company:
 incus auth whoami company: --can exec --on instance/db --project web
-    Say whether you may run commands in that instance, and if not, why`,
+    Check whether you may run commands in that instance, and show why not`,
   arity: [0, 1],
   flags: {
     can: textFlag('Check one entitlement, such as view, edit or exec, and fail if you lack it'),

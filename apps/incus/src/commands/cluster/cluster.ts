@@ -184,7 +184,7 @@ const updateCertificate = command({
   aliases: ['update-cert'],
   usage: '[<remote>:] <cert.crt> <cert.key>',
   short: 'Update cluster certificate',
-  long: 'Replace the certificate of the cluster by the certificate and key in two PEM files.',
+  long: 'Replace the cluster certificate with the certificate and key in two PEM files.',
   arity: [2, 3],
   flags: { force: boolFlag('Continue if members are offline; they install the certificate when they return') },
   async run({ cli, args, flags }) {

@@ -73,7 +73,7 @@ const set = command({
 A single key can also be set in the older form:
     incus config set [<remote>:][<instance>] <key> <value>`,
   example: `incus config set [<remote>:]<instance> limits.cpu=2
-    Limits the instance to two processors.
+    Limits the instance to two CPUs.
 
 incus config set core.https_address=[::]:8443
     Makes the server listen on port 8443, over IPv4 and IPv6.`,

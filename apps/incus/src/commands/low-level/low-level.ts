@@ -12,7 +12,7 @@ const dumpMemory = command({
   name: 'dump-memory',
   usage: '[<remote>:]<instance> [target] [--format]',
   short: "Export a virtual machine's memory state",
-  long: 'Write the memory of a running virtual machine to a file, for debuggers and analysis tools',
+  long: 'Dump the memory of a running VM to a file, for debuggers and analysis tools',
   example: `incus low-level dump-memory vm1 memory-dump.elf --format=elf
     Write the memory of vm1 in ELF format.`,
   arity: [2, 2],
@@ -42,13 +42,13 @@ const create = command({
   },
 });
 
-const bitmap = group({ name: 'bitmap', aliases: ['bitmaps'], short: 'Manage dirty bitmaps of virtual machines', commands: [create] });
+const bitmap = group({ name: 'bitmap', aliases: ['bitmaps'], short: 'Manage dirty bitmaps of VMs', commands: [create] });
 
 const nbd = command({
   name: 'nbd',
   usage: '[<remote>:]<instance>',
   short: "NBD access to a virtual machine's disks",
-  long: `Serve the disks of a running virtual machine read-only, until interrupted
+  long: `Serve the disks of a running VM read-only over NBD, until interrupted
 
 Each disk is an export with the name of its device. Clients that are connected
 at the same time see all disks as they were when the first one connected.`,

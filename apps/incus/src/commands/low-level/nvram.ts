@@ -160,7 +160,7 @@ const set = command({
   name: 'set',
   usage: `${VARIABLE}=<value>...`,
   short: 'Set UEFI variables',
-  long: 'Set UEFI variables of a stopped virtual machine. The value "-" is read from standard input',
+  long: 'Set UEFI variables of a stopped VM. The value "-" is read from standard input',
   example: `incus low-level nvram set v1 Timeout=0500 --format=hex
     Wait five seconds in the boot menu.`,
   arity: [2, -1],
@@ -203,6 +203,6 @@ const unset = command({
 
 export const nvram = group({
   name: 'nvram',
-  short: 'Manage UEFI variables of virtual machines',
+  short: 'Manage UEFI variables of VMs',
   commands: [editVariable, get, list, set, unset],
 });

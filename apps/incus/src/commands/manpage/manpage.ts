@@ -24,7 +24,7 @@ export const manpage = command({
   name: 'manpage',
   usage: '<target>',
   short: 'Generate manpages for all commands',
-  long: `Write a manual page for each command into a folder
+  long: `Write a manual page for each command into a directory
 
 The pages show the current date, or the date in SOURCE_DATE_EPOCH.`,
   hidden: true,

@@ -104,7 +104,7 @@ const edit = editVerb(KIND, {
 ###
 ### For example:
 ### name: web
-### description: Servers that everybody may reach
+### description: Public web servers
 ### addresses:
 ### - 10.0.0.1
 ### - 2001:db8::/64

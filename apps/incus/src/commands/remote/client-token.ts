@@ -27,7 +27,7 @@ export const getClientToken = command({
   short: 'Generate a client token derived from the client certificate',
   long: `Generate a client token derived from the client certificate
 
-A program that sends it as "Authorization: Bearer TOKEN" may do what this client may, on every server that trusts the certificate.`,
+A program that sends it as "Authorization: Bearer TOKEN" has the permissions of this client, on every server that trusts the certificate.`,
   example: 'incus remote get-client-token 1h',
   arity: [1, 1],
   run({ cli, args }) {

@@ -27,7 +27,7 @@ const create = createVerb(KIND, {
     Create a storage pool called s1 of type dir
 
 incus storage create s1 btrfs --member-config one:source=/dev/sdb --member-config two:source=/dev/sdc
-    Create a storage pool on all members of a cluster, each with a device of its own
+    Create a storage pool on all members of a cluster, each with its own disk
 
 incus storage create s1 dir < config.yaml
     Create a storage pool using the content of config.yaml.`,

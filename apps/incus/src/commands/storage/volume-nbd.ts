@@ -15,7 +15,7 @@ const target = textFlag('Cluster member name');
 export const addressFlag = textFlag('Path of a socket, or address:port, to listen on (default: a private socket)');
 
 export const BITMAP_FLAGS = {
-  granularity: intFlag('Bytes of the disk per bit'),
+  granularity: intFlag('Granularity: bytes of the disk per bit'),
   persistent: boolFlag('Store the bitmap in the disk image'),
   disabled: boolFlag('Do not record writes'),
 };
@@ -38,7 +38,7 @@ export const nbd = command({
   short: 'NBD access to a block storage volume',
   long: 'Serve a block volume to one NBD client, and exit when the client disconnects',
   arity: [2, 2],
-  flags: { address: addressFlag, writable: boolFlag('Allow writes; no running instance may have the volume'), target },
+  flags: { address: addressFlag, writable: boolFlag('Allow writes; the volume must not be in use by a running instance'), target },
   async run({ cli, args, flags }) {
     const { client, url } = await locate(cli, args, flags.target);
     await client.get(url);

@@ -15,7 +15,7 @@ const RELATIONS = ['viewer', 'user', 'operator', 'admin'] as const satisfies rea
 const LIST_DEADLINE_MS = 3000;
 
 const SLOW_LIST =
-  'OpenFGA took 3 s or more to list objects. It ends a list at OPENFGA_LIST_OBJECTS_DEADLINE (3 s by default), so rights may be missing';
+  'OpenFGA took 3 s or more to list objects. It truncates lists at OPENFGA_LIST_OBJECTS_DEADLINE (3 s by default), so permissions may be missing';
 
 /**
  * What an OpenFGA store allows one person. Roles on the server and on projects are read at once. Entitlements on single objects are
@@ -44,7 +44,7 @@ export class OpenFgaAuthorizer implements Authorizer {
   static async of(client: OpenFgaClient, username: string, previous?: OpenFgaAuthorizer): Promise<OpenFgaAuthorizer> {
     const user = userId(username);
     if (username === '*' || !isNameable(user))
-      throw new Fault('forbidden', `OpenFGA cannot have a user named ${quote(username)}. Choose another claim with oidc.claim`);
+      throw new Fault('forbidden', `OpenFGA cannot have a user named ${quote(username)}. Choose a different claim with oidc.claim`);
     const lists = new Lists(client, user);
     const onServer = await lists.roles('server', RELATIONS);
     const onProjects = await lists.roles('project', RELATIONS.slice(onServer.length));

@@ -74,7 +74,7 @@ export class SyslogTarget implements EventTarget {
     const open = this.connection?.writable === true ? this.connection : undefined;
     const socket = open ?? this.connect(address);
     this.connection = socket;
-    const timer = setTimeout(() => socket.destroy(new Error('the server did not take the events within 10 s')), ANSWER_MS);
+    const timer = setTimeout(() => socket.destroy(new Error('the server did not accept the events within 10 s')), ANSWER_MS);
     try {
       if (open === undefined) await once(socket, address.protocol === 'tls' ? 'secureConnect' : 'connect');
       await new Promise<void>((resolve, reject) => {

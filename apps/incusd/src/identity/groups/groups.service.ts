@@ -78,7 +78,7 @@ export class AuthGroupsService {
       if (isFirst && caller.requestor.protocol === 'oidc')
         throw new Fault(
           'precondition',
-          `With the first group you would lose your own rights. Create it on the server or with a client certificate, or set ${MODE} first`,
+          `Creating the first group would remove your own access. Create it on the server or with a client certificate, or set ${MODE} first`,
         );
       insertAuthGroup(tx, post.name, contentOf(tx, post));
       if (isFirst) await writeServerConfig(tx, { [MODE]: 'groups' });
@@ -135,7 +135,7 @@ function memberOf(view: View, text: string): GroupMember {
   if (kind !== 'tls') return { kind, name };
   const certificate = getCertificate(view, name);
   if (!certificate.restricted)
-    throw invalid(`Client certificate ${quote(certificate.name)} may do everything. Restrict it first: incus config trust edit ${name}`);
+    throw invalid(`Client certificate ${quote(certificate.name)} has full access. Restrict it first: incus config trust edit ${name}`);
   return { kind, name: certificate.fingerprint };
 }
 

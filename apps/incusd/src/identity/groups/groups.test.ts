@@ -52,7 +52,7 @@ const group = (name: string, members: readonly string[], ...roles: readonly Part
 test('everybody may do everything until there is a group; then nobody without one may do anything', async () => {
   expect((await as('alice', 'GET', '/1.0/projects/web')).status).toBe(200);
   const own = await as('alice', 'POST', GROUPS, { name: 'mine' });
-  expect(own).toMatchObject({ status: 412, error: expect.stringContaining('you would lose your own rights') });
+  expect(own).toMatchObject({ status: 412, error: expect.stringContaining('would remove your own access') });
   await group('ops', ['oidc/bob@example.org'], { role: 'admin', type: 'server' });
   expect((await as('alice', 'GET', '/1.0/projects/web')).error).toBe('This takes the role "viewer" on project "web"');
   expect(await names('alice', '/1.0/projects?recursion=1')).toEqual([]);
@@ -139,7 +139,7 @@ test('what cannot be is refused, and nothing is half done', async () => {
   const post = (content: object): Promise<Answer> => slice.ask('POST', GROUPS, { name: 'g', ...content });
   expect((await post({ name: 'a b' })).error).toContain('Invalid group name "a b"');
   expect((await post({ members: ['alice'] })).error).toContain('Invalid member "alice": write oidc/NAME');
-  expect((await post({ members: [`tls/${full.fingerprint}`] })).error).toContain('"full" may do everything. Restrict it first');
+  expect((await post({ members: [`tls/${full.fingerprint}`] })).error).toContain('"full" has full access. Restrict it first');
   expect((await post({ members: ['token/none'] })).error).toBe('Token "none" not found');
   expect((await post({ roles: [{ role: 'root', type: 'server' }] })).error).toContain('Invalid role "root". Use one of viewer, user,');
   expect((await post({ roles: [{ role: 'user', type: 'planet' }] })).error).toContain('Roles cannot be given on "planet"');

@@ -32,7 +32,8 @@ export class OidcController {
     const issuer = this.issuer();
     const cookies = cookiesOf(request.raw);
     const checks = loginChecks(cookies);
-    if (checks === undefined) throw new Fault('unauthenticated', 'No login began in this browser, or it took too long. Open /oidc/login');
+    if (checks === undefined)
+      throw new Fault('unauthenticated', 'No login was started in this browser, or it has expired. Open /oidc/login');
     const tokens = await issuer.finishLogin(new URL(request.url, originOf(request)), checks);
     // Tokens that the API would refuse are refused here, where the person sees the reason.
     await this.logins.reader?.read(tokens.access, tokens.id);

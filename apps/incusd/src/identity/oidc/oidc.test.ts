@@ -85,7 +85,7 @@ test('a code is good for one login, in the browser that began it', async () => {
   const { url } = await browser.visit(`${origin}/oidc/login`, isCallback);
   const path = url.slice(origin.length);
   const login = browser.header(origin);
-  expect((await ask(path, {})).body.error).toContain('No login began in this browser');
+  expect((await ask(path, {})).body.error).toContain('No login was started in this browser');
   await browser.visit(url, (next) => next.endsWith('/ui/'));
   expect(browser.cookie(origin, 'oidc_access')).toBeDefined();
   // The same code again, with everything that the browser had.

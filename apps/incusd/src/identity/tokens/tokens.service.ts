@@ -40,7 +40,7 @@ export class AuthTokensService {
   /** The secret is in this answer and nowhere else. */
   async create(caller: Caller, { name, description, groups, expiry }: AuthTokensPost): Promise<AuthTokenSecret> {
     checkIdentityName('token', name);
-    if (groups.length === 0) throw invalid('A token may do what its groups may: name at least one group');
+    if (groups.length === 0) throw invalid('A token gets its permissions from its groups: name at least one group');
     const now = new Date();
     const expiresAt = expiry === 'never' ? undefined : expiryAfter(now, expiry || DEFAULT_EXPIRY);
     if (expiresAt !== undefined && expiresAt <= now) throw invalid('The token would expire at once');

@@ -33,7 +33,7 @@ export class ImagePushService {
   /** @throws Fault `not-found`; `invalid` for a certificate that is none */
   async push(caller: Caller, prefix: string, post: ImageExportPost): Promise<Operation> {
     const image = await this.store.read((view) => getImage(view, { project: caller.project }, prefix));
-    if (!/^https?:\/\/./.test(post.target) || !URL.canParse(post.target)) throw invalid('Invalid target of the image');
+    if (!/^https?:\/\/./.test(post.target) || !URL.canParse(post.target)) throw invalid('Invalid target for the image push');
     const transport = new WebTransport(this.servers.web(caller.project, post.target, post.certificate), post.target);
     const client = new IncusClient(transport, { project: post.project === '' ? undefined : post.project });
     return this.operations.begin(caller, {

@@ -14,7 +14,8 @@ const family = (version: 4 | 6): KeyTexts => {
     [key('firewall')]: [`Adds the firewall rules that the network needs for ${ip}.`, '`true`'],
     [key('nat')]: [`Lets instances reach other networks with the ${ip} address of the host.`, 'false; true where the address was picked'],
     [key('nat.address')]: ['Address of the host that NAT uses.', 'that of the outgoing interface'],
-    [key('nat.order')]: ['Whether the NAT rule comes `before` or `after` existing rules.', '`before`'],
+    // Has no effect: the NAT rules are in chains of their own.
+    [key('nat.order')]: undefined,
     [key('ovn.ranges')]: [`${ip} addresses that are reserved for OVN networks, and that DHCP does not lease.`],
     [key('routes')]: [`Further ${ip} networks that the host routes to the bridge.`],
     [key('routing')]: [`Routes ${ip} packets between the bridge and other networks.`, '`true`'],

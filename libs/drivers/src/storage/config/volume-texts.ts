@@ -5,7 +5,7 @@ export const VOLUME_TEXTS: KeyTexts = {
   'initial.gid': ['Group that owns a new volume.', '`0`'],
   'initial.mode': ['Permissions of a new volume.', '`711`'],
   'initial.uid': ['User who owns a new volume.', '`0`'],
-  'security.shared': undefined,
+  'security.shared': ['Lets several VMs use a block volume at the same time.', '`false`'],
   'security.shifted': undefined,
   'security.unmapped': ['Containers see the host ids of files.', '`false`'],
   size: ['Size of the volume.', 'no limit; 10GiB for a disk'],
@@ -20,7 +20,7 @@ export const POOL_TEXTS: KeyTexts = {
   'rsync.compression': ['Compresses copies between servers.', '`true`'],
   size: ['Size of the file that holds the pool.', 'a fifth of the free space, 5GiB to 30GiB'],
   source: [
-    'Where the pool is: a folder, a disk, a ZFS pool or dataset, or a volume group, as far as the driver can use it.',
+    'Backing store of the pool: a directory, a disk, a ZFS pool or dataset, or a volume group, depending on the driver.',
     'chosen by the server',
   ],
   'source.wipe': ['Erases the disk when the pool is created.', '`false`'],

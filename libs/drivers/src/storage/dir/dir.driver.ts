@@ -15,7 +15,7 @@ export const DIR: StorageDriverDefinition = {
   poolKeys: {
     rules: { [SHARED_KEY]: optional(isBool) },
     texts: {
-      [SHARED_KEY]: ['Declares that all members of the cluster share the folder, as on CephFS.', '`false`'],
+      [SHARED_KEY]: ['Declares that all members of the cluster share the directory, as on CephFS.', '`false`'],
       'source.wipe': undefined,
     },
   },
