@@ -14,7 +14,8 @@ import { EXEMPTIONS } from '../../test/manual/plans/exemptions.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const FILES = ['apps', 'deploy', 'docs', 'libs', 'test', 'tools'].flatMap((folder) => filesBelow(join(ROOT, folder)));
-const PAGES = [join(ROOT, 'README.md'), ...FILES.filter((path) => path.endsWith('.md'))];
+/** Inputs of generated pages are checked as part of those pages. */
+const PAGES = [join(ROOT, 'README.md'), ...FILES.filter((path) => path.endsWith('.md') && !path.includes('/tools/generate/data/'))];
 const MANUAL = PAGES.filter((path) => !/^(libs|test)\//.test(relative(ROOT, path)));
 const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { readonly scripts: Record<string, string> };
 

@@ -8,6 +8,7 @@ const check = process.argv.includes('--check');
 const GENERATORS = [
   { script: 'tools/generate/contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
   { script: 'tools/generate/compatibility.mjs', outputs: ['docs/compatibility.md'] },
+  { script: 'tools/generate/commands.mjs', outputs: ['docs/commands.md'] },
   { script: 'tools/generate/configuration.mjs', outputs: ['docs/configuration.md'] },
   { script: 'tools/generate/conformance.mjs', outputs: ['docs/conformance.md'] },
   { script: 'tools/generate/performance.mjs', outputs: ['docs/performance.md'] },

@@ -79,6 +79,9 @@ const STEPS = {
   'Debian VM image'() {
     make('test/fixtures/images/debian-machine.mjs');
   },
+  Ansible() {
+    make('test/fixtures/ansible.mjs');
+  },
 };
 
 const step = STEPS[process.argv[2] ?? ''];

@@ -47,6 +47,7 @@ export const STAGES = [
   preparation('released packages', 'Debian packages', 'npm packages', 'unit'),
   preparation('other QEMUs', 'VM image'),
   preparation('Debian VM image', 'container image', 'other QEMUs', 'build'),
+  preparation('Ansible'),
 
   check('build', script('build'), 'Debian packages'),
   // The build brings node_modules in line with the lock file, so nothing else may use it before.
@@ -64,7 +65,7 @@ export const STAGES = [
   tests('simulation', 'Debian packages'),
 
   // Too slow for every change: `npm run test:release`.
-  { ...hostTests('release', 'Debian VM image'), onRequest: true },
+  { ...hostTests('release', 'Debian VM image', 'Ansible'), onRequest: true },
   ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
     ...hostTests(name, 'other QEMUs'),
     projects: ['system', 'release'],

@@ -228,7 +228,7 @@ export class ServerService {
 }
 
 /** Keys that switch on what is not there, and what that is. The others of its kind may be set: they do nothing by themselves. */
-const ABSENT: Readonly<Partial<Record<ServerConfigKeyName, string>>> = {
+export const ABSENT: Readonly<Partial<Record<ServerConfigKeyName, string>>> = {
   'acme.agree_tos': 'certificates by ACME',
   'acme.domain': 'certificates by ACME',
   'core.debug_address': 'profiling over HTTP',

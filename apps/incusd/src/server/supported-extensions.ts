@@ -1,7 +1,8 @@
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
 
 /**
- * Extensions that work here. A name goes in with the feature, never before: clients act on it.
+ * The extensions of 6.0 that work here. Add a name together with its feature, because clients act on it. Leave out an extension whose
+ * key is accepted but has no effect. Members compare the length of `API_EXTENSIONS`, not this list, so a change here blocks no join.
  * `docs/compatibility.md` is generated from this list too.
  */
 const SUPPORTED: ReadonlySet<string> = new Set([
@@ -94,7 +95,6 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'entity_description',
   'id_map',
   'id_map_base',
-  'container_protection_shift',
   'file_symlinks',
   'resources',
   'kernel_limits',
@@ -132,7 +132,6 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'network_state',
   'container_protection_delete',
   'network_hwaddr',
-  'network_nat_order',
   'container_full',
   'projects',
   'warnings',
@@ -305,13 +304,9 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'ovn_nic_promiscuous',
   'ovn_nic_ip_address_none',
   'resources_gpu_usb',
-  'network_dns',
-  'network_dns_records',
   'resources_pci_vpd',
   'projects_networks_zones',
-  'network_integrations',
   'network_bridge_external_create',
-  'network_zones_all_projects',
   'resources_cpu_flags',
   'snapshot_scheduling',
   'snapshot_schedule_aliases',
@@ -375,7 +370,6 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'storage_lvm_stripes',
   'storage_lvm_thinpool_metadata_size',
   'storage_block_filesystem_btrfs',
-  'storage_zfs_remove_snapshots',
   'storage_zfs_use_refquota',
   'storage_zfs_clone_copy',
   'storage_zfs_clone_copy_rebase',
@@ -393,11 +387,9 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'storage_pool_source_wipe',
   'storage_rsync_bwlimit',
   'storage_rsync_compression',
-  'storage_shifted',
   'storage_unmapped',
   'storage_volatile_initial_source',
   'container_syscall_filtering',
-  'console_vga_type',
   'migration_stateful',
   'migration_vm_live',
   'virtual-machines',
@@ -411,10 +403,8 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'image_restriction_nesting',
   'image_template_permissions',
   'tpm_device_type',
-  'vsock_api',
   'qemu_metrics',
   'agent_nic_config',
-  'cpu_hotplug',
   'instance_debug_memory',
   'instance_console_screenshot',
   'instances_state_os_info',
@@ -474,10 +464,10 @@ const LATER: readonly string[] = [
   'authorization_scriptlet_claims',
 ];
 
-/** What Incus does not have, in the order it came here. */
+/** Extensions that Incus does not have, oldest first. */
 const OWN: readonly string[] = [
-  // `revision` in lifecycle events that tell of a change of the database, and `since` at /1.0/events to be sent those that were
-  // missed. Without a change (exec, console, files, what was retrieved) there is no revision: such events are told live only.
+  // `revision` in lifecycle events of database changes, and `since` at /1.0/events to replay missed ones. Events without a database
+  // change (exec, console, files, downloads) have no revision and are not replayed.
   'event_lifecycle_revision',
   // /1.0/metrics/targets: the members of a cluster, for Prometheus' HTTP service discovery.
   'metrics_targets',

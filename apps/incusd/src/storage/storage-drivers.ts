@@ -6,7 +6,7 @@ import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { port } from '../port.js';
 
 /** Drivers of Incus that we do not implement. Like Incus, we first report a tool that they would need. */
-const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([
+export const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([
   ['ceph', { tools: ['ceph', 'rbd'], quote: "'" }],
   ['cephfs', { tools: ['ceph', 'rbd'], quote: "'" }],
   ['cephobject', { tools: ['radosgw-admin'] }],

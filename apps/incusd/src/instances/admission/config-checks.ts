@@ -59,12 +59,12 @@ const HARDWARE_OF_KEYS: readonly (readonly [pattern: RegExp, needed: string])[] 
   [/^security\.sev/, 'an AMD processor with SEV'],
 ];
 /** They work for virtual machines. */
-const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful$/];
+export const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful$/];
 /** Values of those keys that change nothing. */
 const HARMLESS = new Set(['', 'false', '0', 'no', 'off', 'auto']);
 
 /** Values that work for virtual machines only, of keys that containers have as well. */
-const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
+export const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
   'cluster.evacuate': ['live-migrate', 'stateful-stop'],
 };
 

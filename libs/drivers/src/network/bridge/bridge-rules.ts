@@ -78,7 +78,7 @@ export const TUNNEL_RULES: Readonly<Record<string, Check>> = {
 };
 
 /** Valid keys for features that this driver does not implement. Setting one must not look like a success. */
-const UNBUILT: readonly { readonly wants: (key: string, value: string) => boolean; readonly feature: string }[] = [
+export const UNBUILT: readonly { readonly wants: (key: string, value: string) => boolean; readonly feature: string }[] = [
   {
     wants: (key, value) => key === 'bridge.driver' && value === 'openvswitch',
     feature: 'Open vSwitch bridges (bridge.driver=openvswitch)',

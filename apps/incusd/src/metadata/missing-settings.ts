@@ -1,0 +1,40 @@
+import { DEVICE_INSTANCE_TYPES, type DeviceKind } from '@incus/api/devices/device-config-keys.js';
+import { INSTANCE_CONFIG_KEYS } from '@incus/api/instances/instance-config-keys.js';
+import { UNBUILT } from '@incus/drivers/network/bridge/bridge-rules.js';
+import {
+  isSupportedKey,
+  SUPPORTED_DEVICES,
+  UNSUPPORTED_KEYS_OF_CONTAINERS,
+  UNSUPPORTED_OPTIONS,
+  UNSUPPORTED_VALUES_OF_CONTAINERS,
+} from '../instances/admission/config-checks.js';
+import { ABSENT } from '../server/server.service.js';
+import { UNIMPLEMENTED } from '../storage/storage-drivers.js';
+
+const INSTANCE_TYPES = [
+  ['container', 'Container'],
+  ['virtual-machine', 'VM'],
+] as const;
+
+/** The keys, values, devices and drivers of Incus that answer 501, read from the tables that refuse them. For `docs/compatibility.md`. */
+export function missingSettings(): Readonly<Record<string, readonly string[]>> {
+  const instanceKeys = Object.keys(INSTANCE_CONFIG_KEYS);
+  return {
+    'Server keys': Object.keys(ABSENT),
+    'Instance keys': instanceKeys.filter((key) => !isSupportedKey(key)),
+    'Container keys that work for VMs': [
+      ...instanceKeys.filter((key) => UNSUPPORTED_KEYS_OF_CONTAINERS.some((pattern) => pattern.test(key))),
+      ...Object.entries(UNSUPPORTED_VALUES_OF_CONTAINERS).flatMap(([key, values]) => values.map((value) => `${key}=${value}`)),
+    ],
+    ...Object.fromEntries(INSTANCE_TYPES.map(([type, label]) => [`${label} devices and their options`, missingDevices(type)])),
+    'Bridge networks': UNBUILT.map(({ feature }) => feature),
+    'Storage drivers': [...UNIMPLEMENTED.keys()],
+  };
+}
+
+function missingDevices(type: (typeof INSTANCE_TYPES)[number][0]): string[] {
+  const kinds = (Object.keys(DEVICE_INSTANCE_TYPES) as DeviceKind[]).filter((kind) => DEVICE_INSTANCE_TYPES[kind].includes(type));
+  return kinds.flatMap((kind) =>
+    SUPPORTED_DEVICES[type].has(kind) ? (UNSUPPORTED_OPTIONS[type][kind] ?? []).map((option) => `${kind}: ${option}`) : [kind],
+  );
+}

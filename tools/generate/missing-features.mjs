@@ -1,0 +1,115 @@
+/** What each 501 of the source means to a user. `npm run gen` fails unless this list and the source agree (`not-implemented.mjs`). */
+
+/** @typedef {import('./not-implemented.mjs').Claim} Claim */
+
+/** @type {readonly (Claim & { area: string, feature: string, instead: string })[]} */
+export const MISSING_FEATURES = [
+  {
+    area: 'Containers',
+    feature: 'Live migration, stateful stop and stateful snapshots (CRIU), also in an evacuation',
+    instead: 'Stop the container first. `incus move NAME --target MEMBER --stateless` stops, moves and starts it',
+    messages: ['live migration of containers', 'stateful snapshots'],
+    files: ['saved-state.ts', 'evacuation.service.ts'],
+  },
+  {
+    area: 'Containers',
+    feature: 'System call interception: `security.syscalls.intercept.*` can be set, but the container does not start',
+    instead: 'Unset the key',
+    messages: ['starting with configuration key'],
+  },
+  {
+    area: 'Containers',
+    feature: 'Migration and backups of containers whose files have shifted owners, as on stock servers without idmapped mounts',
+    instead: 'Publish the container there as an image, and import that here',
+    messages: ['migration of containers whose files', 'backups of containers whose files'],
+  },
+  {
+    area: 'Instances',
+    feature: 'The NVIDIA runtime (`nvidia.*`), AMD SEV and the other [instance keys below](#keys-devices-and-drivers)',
+    instead: 'Unset the key. Pass through whole GPUs',
+    messages: ['configuration key'],
+  },
+  {
+    area: 'Instances',
+    feature: 'Instance types by name, such as `-t aws:t2.micro`, and any instance type in a migration',
+    instead: 'Set `limits.cpu` and `limits.memory`',
+    messages: ['instance types'],
+  },
+  {
+    area: 'Instances',
+    feature: 'Refreshing an instance through a member that does not hold it',
+    instead: 'Send the request to the member of the instance',
+    messages: ['refreshing an instance'],
+  },
+  {
+    area: 'Devices',
+    feature: 'MIG GPUs, TPMs in containers, hardware acceleration of OVN NICs and the other [devices below](#keys-devices-and-drivers)',
+    instead: 'Pass through whole GPUs, pass device nodes with `unix-char`, or use a NIC with `nictype=sriov`',
+    files: ['device-config.ts'],
+  },
+  {
+    area: 'Devices',
+    feature: 'Disks with a `ceph:` or `cephfs:` source',
+    instead: 'Mount the file system on the host, and share that directory',
+    messages: ['disk source'],
+  },
+  {
+    area: 'VMs',
+    feature: 'Disk images of the host in projects with restricted disk paths',
+    instead: 'Import them as volumes',
+    messages: ['disk images of the host'],
+  },
+  {
+    area: 'VMs',
+    feature: '`io.bus=9p` together with `raw.idmap`, or for a subdirectory of a volume or of a restricted path',
+    instead: 'Share the directory with virtiofs',
+    messages: ['io.bus=9p'],
+  },
+  {
+    area: 'Networks',
+    feature: 'Open vSwitch bridges (`bridge.driver=openvswitch`)',
+    instead: 'Use a native Linux bridge, or [OVN](ovn.md)',
+    files: ['bridge-rules.ts'],
+  },
+  {
+    area: 'Networks',
+    feature: 'DNS records of rare types, such as `LOC` and `SVCB`',
+    instead: 'Serve them from a different DNS server',
+    messages: ['DNS records of type'],
+  },
+  {
+    area: 'Storage',
+    feature: 'Ceph RBD, CephFS, Ceph object storage and clustered LVM. If their tools are not installed, the status is 400',
+    instead: 'Use [a different driver](storage.md). For shared storage, use [`dir.shared`](clusters.md#healing)',
+    messages: ['storage driver'],
+  },
+  {
+    area: 'Storage',
+    feature: 'Copying a volume of a different member in one request',
+    instead: 'Use `incus storage volume copy`, which migrates the volume',
+    messages: ['copying a volume of'],
+  },
+  {
+    area: 'Storage',
+    feature: 'Writable [NBD](nbd.md) for custom volumes in shared pools',
+    instead: 'Write to a volume in a local pool, and move that',
+    messages: ['writable NBD'],
+  },
+  {
+    area: 'Server',
+    feature: "Certificates by ACME (Let's Encrypt), the S3 listener for buckets, profiling over HTTP, and one LXCFS for each instance",
+    instead: 'Get the certificate with an ACME client, and install it as `server.crt` or with `incus cluster update-certificate`',
+    files: ['server.service.ts'],
+  },
+];
+
+/** Answers of 501 that stand for no missing feature. @type {readonly (Claim & { reason: string })[]} */
+export const OTHER_REFUSALS = [
+  { reason: 'Incus answers the same to an unknown method or transfer mode', messages: ['not implemented', 'Mode '] },
+  {
+    reason: 'Guards for a driver that lacks a capability. The drivers of this server have it',
+    messages: ['instances of type', 'live migration of instances of type', 'network type', 'streams to pools of driver'],
+  },
+  { reason: 'A different service handles migrations', messages: ['instance source type'] },
+  { reason: 'Between the threads of the Raft log', messages: ['The member cannot be asked for'] },
+];
