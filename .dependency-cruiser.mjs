@@ -67,7 +67,10 @@ const npmOnlyIn = {
   'better-sqlite3': '^libs/db/',
   '@nestjs': '^apps/incusd/',
   commander: '^apps/(incus|incusd)/',
-  'node-pty': '^libs/drivers/',
+  ssh2: '^apps/incus/src/ssh/',
+  // Development dependencies. Tests use `yaml` as a second implementation to compare with.
+  'node-pty': '^test/',
+  yaml: '[.]test[.]ts$',
 };
 const inTree = '^(apps|libs|proto|test|tools)/';
 export default {

@@ -26,6 +26,17 @@ try {
   rmSync(fresh, { recursive: true, force: true });
 }
 
+/**
+ * ssh2 tries to load two optional native addons, and uses Node's crypto if that throws. They exist only where npm could compile
+ * them, and the bundle must run on every platform.
+ *
+ * @param {import('esbuild').PluginBuild} plugin
+ */
+function omitAddons(plugin) {
+  plugin.onResolve({ filter: /^cpu-features$|\/sshcrypto\.node$/ }, ({ path }) => ({ path, namespace: 'omitted' }));
+  plugin.onLoad({ filter: /./, namespace: 'omitted' }, () => ({ contents: "throw new Error('Native addons are not bundled');" }));
+}
+
 /** @param {string} entry @param {string} name */
 async function bundle(entry, name) {
   const outfile = join(fresh, name);
@@ -44,6 +55,7 @@ async function bundle(entry, name) {
     minify: true,
     legalComments: 'none',
     metafile: true,
+    plugins: [{ name: 'no-addons', setup: omitAddons }],
     logLevel: 'warning',
   });
   const inputs = Object.values(result.metafile.outputs).flatMap((output) => Object.keys(output.inputs));

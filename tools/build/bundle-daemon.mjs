@@ -13,7 +13,6 @@ import { asAscii } from './ascii.mjs';
 /** Loaded by name at run time, or never: parts of the frameworks we do not use and native add-ons. */
 const external = [
   'better-sqlite3',
-  'node-pty',
   'koffi',
   '@nestjs/microservices',
   '@nestjs/websockets',

@@ -1,8 +1,8 @@
-import { stringify } from 'yaml';
 import { z } from 'zod';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
+import { formatYaml } from '@incus/base/yaml-text.js';
 import { decode } from '@incus/api/values/decode.js';
 import { text } from '@incus/api/values/go-json.schema.js';
 import { RAFT_ROLES, type RaftNode } from '@incus/db/local/local-store.js';
@@ -21,7 +21,7 @@ const DocumentSchema: z.ZodType<MemberDocument> = z.object({
 });
 
 export const renderMembers = (nodes: readonly RaftNode[]): string =>
-  stringify({
+  formatYaml({
     members: nodes.map(({ id, name, address, role }) => ({ id, ...(name === '' ? {} : { name }), address, role })),
   });
 

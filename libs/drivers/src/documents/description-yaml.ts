@@ -9,9 +9,9 @@ const LITERAL = /^(?!\s)[^\u0000-\u0008\u000b-\u001f\u007f-\u009f\u2028\u2029\uf
 /**
  * YAML of a description that programs write for programs: `backup.yaml` and a backup's index.
  *
- * An instance with hundreds of snapshots has a description of megabytes, written again for each new one. The `yaml` package
- * takes half a second for it; this takes some milliseconds, because it knows only what descriptions consist of: maps, lists of
- * maps or texts, texts, numbers, truth values and null. Undefined entries are left out.
+ * An instance with hundreds of snapshots has a description of megabytes, written again for each new one. This writer takes less
+ * than half the time of js-yaml, because it supports only maps, lists of maps or strings, strings, numbers, booleans and null.
+ * Undefined entries are omitted.
  */
 export function descriptionYaml(value: object): string {
   const lines: string[] = [];

@@ -122,15 +122,14 @@ type Login = { readonly user: string; readonly password: string } | undefined;
 
 /** Runs until it is killed. */
 async function serveSftp(address: string, login: Login, backend: () => Promise<Duplex>): Promise<void> {
-  const [{ HostKey }, { SshConnection }] = await Promise.all([import('../../ssh/key-exchange.js'), import('../../ssh/sftp-server.js')]);
-  const hostKey = new HostKey();
+  const { generateHostKey, serveSshClient } = await import('../../ssh/sftp-server.js');
+  const hostKey = generateHostKey();
   const onClient = (socket: Socket): void => {
     const peer = joinHostPort(socket.remoteAddress ?? '', socket.remotePort ?? 0);
     printLine(`SSH client connected ${quoted(peer)}`);
     const onProblem = (message: string): void => printErrorLine(`SSH client ${quoted(peer)} failed: ${message}`);
-    new SshConnection(socket, { hostKey, login, connect: backend, onProblem }, () => {
-      printLine(`SSH client disconnected ${quoted(peer)}`);
-    });
+    serveSshClient(socket, { hostKey, login, connect: backend, onProblem });
+    socket.once('close', () => printLine(`SSH client disconnected ${quoted(peer)}`));
   };
   const { host, port: wanted } = parseHostPort(address);
   const server = createServer(onClient);

@@ -1,9 +1,9 @@
 /**
- * The wire format of Protocol Buffers, as far as `proto/incusd/v1` needs it: varints and length-delimited fields. By hand,
- * because entries are bytes that should be copied once, and because nothing here may make an object per field.
+ * The wire format of Protocol Buffers, as far as `proto/incusd/v1` needs it: varints and length-delimited fields. It is
+ * faster than protobufjs (docs/decisions/0027-libraries.md): it copies each entry once, and allocates no object per field.
  */
 
-/** What came cannot be what a member of ours sent. */
+/** The received bytes are not a valid message. */
 export class Malformed extends Error {
   override readonly name = 'Malformed';
 }
@@ -13,12 +13,12 @@ const FIXED64 = 1;
 const LENGTH_DELIMITED = 2;
 const FIXED32 = 5;
 
-/** The length of a nested message is written after its content, so it takes a fixed number of bytes; any reader takes it. */
+/** The length of a nested message is written after its content, so it is a varint padded to a fixed size. Every decoder accepts that. */
 const NESTED_LENGTH_BYTES = 4;
 const NESTED_BYTES_MAX = 2 ** 28 - 1;
 const FIRST_BYTES = 1024;
 
-/** Writes fields one behind the other into one buffer that grows. Fields with the value 0, false or '' are left out, as in proto3. */
+/** Appends fields to one growing buffer. Fields with the value 0, false or '' are left out, as in proto3. */
 export class ProtobufWriter {
   private buffer = Buffer.allocUnsafe(FIRST_BYTES);
   private at = 0;
@@ -81,12 +81,12 @@ export class ProtobufWriter {
     return this;
   }
 
-  /** Takes back what was written after the length was `length`. */
+  /** Discards everything after the first `length` bytes. */
   truncate(length: number): void {
     this.at = length;
   }
 
-  /** What was written; the writer is not to be used any more. */
+  /** Returns the encoded bytes. Do not use the writer afterwards. */
   finish(): Buffer {
     return this.buffer.subarray(0, this.at);
   }
@@ -106,13 +106,14 @@ export class ProtobufWriter {
   private reserve(bytes: number): void {
     const needed = this.at + bytes;
     if (needed <= this.buffer.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.buffer.length));
+    // With room for the small fields that follow a large command, which would otherwise cause a second copy of it.
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed + FIRST_BYTES, 2 * this.buffer.length));
     larger.set(this.buffer.subarray(0, this.at));
     this.buffer = larger;
   }
 }
 
-/** Walks over the fields of one message: `while (reader.next()) switch (reader.field) …`. Fields nobody asks about are skipped. */
+/** Walks over the fields of one message: `while (reader.next()) switch (reader.field) …`. Unread fields are skipped. */
 export class ProtobufReader {
   field = 0;
   private wireType = VARINT;

@@ -3,10 +3,10 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { lstat, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { stringify } from 'yaml';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { formatYaml } from '@incus/base/yaml-text.js';
 import { type RunningProcess, start } from '../../host/process.js';
 import { diskBytesIn, holdsDisk, requireDisk } from '../../disk/disk-file.js';
 import { PACKED_DISK } from '../archive/archive-policy.js';
@@ -151,7 +151,7 @@ export async function packTar(sources: readonly string[], flow: PackFlow): Promi
 /** `metadata.yaml` of an image, in the contract's order. YAML 1.1, so that `yes` as text stays text for every reader. */
 export function imageMetadataYaml(metadata: ImageMetadata): string {
   const { architecture, creation_date, expiry_date, properties, templates } = metadata;
-  return stringify({ architecture, creation_date, expiry_date, properties, templates }, { version: '1.1', lineWidth: 0 });
+  return formatYaml({ architecture, creation_date, expiry_date, properties, templates });
 }
 
 async function treesOf(volumePath: string): Promise<string[]> {

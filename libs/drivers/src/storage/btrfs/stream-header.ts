@@ -1,8 +1,8 @@
-import { stringify } from 'yaml';
 import { z } from 'zod';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
+import { formatYaml } from '@incus/base/yaml-text.js';
 import type { VolumeType } from '../contract/specs.js';
 import { streamName } from '../contract/backups.js';
 
@@ -24,7 +24,7 @@ const HEADER = z.object({
   subvolumes: z.array(z.object({ path: z.string(), snapshot: z.string(), readonly: truth, uuid: z.string() })).max(SUBVOLUMES_MAX),
 });
 
-export const headerYaml = (subvolumes: readonly StreamedSubvolume[]): string => stringify({ subvolumes }, { lineWidth: 0 });
+export const headerYaml = (subvolumes: readonly StreamedSubvolume[]): string => formatYaml({ subvolumes });
 
 /** @throws Fault `invalid` for anything that could lead out of the volume, too */
 export function parseHeader(text: string): StreamedSubvolume[] {

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { stringify } from 'yaml';
+import { formatYaml } from '@incus/base/yaml-text.js';
 import { readImageMetadata } from '../../image/packing/image-metadata.js';
 import type { ImageFiles, Images, ProgressReport } from '../contract/images.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
@@ -37,7 +37,7 @@ export class FakeImages implements Images {
     let metadata = this.metadata.get(image.fingerprint);
     if (metadata === undefined) {
       // Without the files of its templates there is nothing to apply.
-      metadata = readImageMetadata(image.metadataPath).then((read) => stringify({ ...read.metadata, templates: {} }));
+      metadata = readImageMetadata(image.metadataPath).then((read) => formatYaml({ ...read.metadata, templates: {} }));
       this.metadata.set(image.fingerprint, metadata);
       metadata.catch(() => this.metadata.delete(image.fingerprint));
     }

@@ -40,19 +40,37 @@ const header: MigrationHeader = {
 };
 
 describe('messages of a migration', () => {
-  test('come out as they went in', () => {
+  test('are decoded as they were encoded', () => {
     expect(decodeHeader(encodeHeader(header))).toEqual(header);
     expect(decodeControl(encodeControl({ success: false, message: 'no' }))).toEqual({ success: false, message: 'no' });
   });
 
-  test('are bytes that others write, too', () => {
+  test('have the bytes that protoc writes', () => {
     // As protoc encodes { fs: RSYNC, rsyncFeatures: { xattrs, delete, compress, bidirectional }, indexHeaderVersion: 1 }.
     const bytes = Buffer.from('080042080801100118012001' + '6801', 'hex');
     expect(decodeHeader(bytes)).toMatchObject({ fs: 0, rsyncFeatures: RSYNC.features, indexHeaderVersion: 1, snapshots: [] });
     expect(encodeHeader(decodeHeader(bytes))).toEqual(bytes);
   });
 
-  test('that are none are refused, wherever they break off', () => {
+  test('keep the field numbers and types that released servers use', () => {
+    const released =
+      '080110022201612202c3bc2a6e0a0161120b0a06757365722e7812017912110a0d6c696d6974732e6d656d6f727912001a0764656661756c7420012a' +
+      '1f0a04726f6f74120c0a047479706512046469736b12090a047061746812012f2a060a046e6f6e65300238004080e2cfaa06488092b8c398feffffff' +
+      '015000380042080801100118012001480152060800100018015880e497d01262060801100118016801c03e01ca3e027b7d';
+    const full = { ...header, zfsFeatures: ['header_zvols'], hasHoles: true, liveHardware: '{}' };
+    expect(encodeHeader(full).toString('hex')).toBe(released);
+    expect(decodeHeader(Buffer.from(released, 'hex'))).toEqual(full);
+  });
+
+  test('may have an ID map and unknown fields', () => {
+    expect(decodeHeader(Buffer.from('0800' + '1a020801' + '72020a00', 'hex'))).toMatchObject({ fs: 0, isShifted: true });
+  });
+
+  test('with a truncated string are refused', () => {
+    expect(() => decodeControl(encodeControl({ success: false, message: 'words' }).subarray(0, -1))).toThrow('malformed');
+  });
+
+  test('that are malformed or truncated are refused as invalid', () => {
     const whole = encodeHeader(header);
     for (const bytes of [Buffer.alloc(0), Buffer.from('ff'.repeat(40), 'hex'), Buffer.from('0a', 'hex'), Buffer.from([0x0b])])
       expect(() => decodeHeader(bytes)).toThrow(/migration/);
