@@ -42,7 +42,7 @@ export function unicodeClass(name: string): ((code: number) => boolean) | undefi
   try {
     return testOf(new RegExp(`^\\p{${property}}$`, 'u'));
   } catch {
-    // The engine refuses names it does not know, and so do we.
+    // JavaScript throws for an unknown property name.
     return undefined;
   }
 }

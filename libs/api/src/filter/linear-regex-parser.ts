@@ -7,13 +7,13 @@ export class RegexSyntaxError extends Error {}
 export type RegexNode =
   /** `cost`: how many comparisons the test makes at most. */
   | { readonly kind: 'char'; readonly test: (code: number) => boolean; readonly cost: number }
-  /** Looks at the characters on both sides, -1 where there is none, and takes none. */
+  /** A zero-width test of the characters before and after a position; -1 at either end of the text. */
   | { readonly kind: 'assert'; readonly test: (before: number, after: number) => boolean }
   | { readonly kind: 'sequence'; readonly parts: readonly RegexNode[] }
   | { readonly kind: 'choice'; readonly options: readonly RegexNode[] }
   | { readonly kind: 'repeat'; readonly body: RegexNode; readonly least: number; readonly most: number | undefined };
 
-/** @throws RegexSyntaxError for what RE2 refuses. */
+/** @throws RegexSyntaxError for an expression that RE2 refuses. */
 export const parseRegex = (source: string, ignoreCase: boolean): RegexNode => new Parser(source, ignoreCase).parse();
 
 /** RE2's own bounds. */
@@ -71,7 +71,7 @@ class Parser {
     return [...atoms.slice(0, -1), { kind: 'repeat', body, ...bounds }];
   }
 
-  /** Reads `*`, `+`, `?` or `{n,m}`, lazy or not: for "is there a match" that makes no difference. */
+  /** Reads `*`, `+`, `?` or `{n,m}`, greedy or lazy. Laziness does not change whether there is a match. */
   private repetition(): { readonly least: number; readonly most: number | undefined } | undefined {
     const bounds = this.repetitionBounds();
     if (bounds !== undefined) this.take('?');
@@ -197,7 +197,7 @@ class Parser {
     if (char === 'x') return this.hexCode();
     if (char >= '0' && char <= '7') {
       const [digits = ''] = /^[0-7]{0,2}/.exec(this.rest(2)) ?? [];
-      // One digit that is not zero would be a reference to a group, which this syntax does not have.
+      // One digit that is not zero would be a backreference, which RE2 does not support.
       if (char !== '0' && digits === '') throw new RegexSyntaxError('invalid escape sequence');
       this.at += digits.length;
       return Number.parseInt(char + digits, 8);

@@ -72,14 +72,14 @@ describe('regular expressions of RE2', () => {
     expect(compileRegex(source, { ignoreCase: false })).toBeUndefined();
   });
 
-  test('time does not grow with backtracking', () => {
+  test('nested repetitions do not take exponential time', () => {
     // Goal: no expression of a client may stop the event loop. Method: the classic bomb for backtracking engines; with one, this
     // test would not end.
     expect(matches('^(a+)+$', `${'a'.repeat(5000)}b`)).toBe(false);
     expect(matches('^(a|aa)+$', `${'a'.repeat(5000)}b`)).toBe(false);
   });
 
-  test('an expression that unrolls into too much is refused', () => {
+  test('an expression with too many states or too deep nesting is refused', () => {
     expect(compileRegex('((a{100}){100}){100}', { ignoreCase: false })).toBeUndefined();
     expect(compileRegex(`${'('.repeat(1000)}a${')'.repeat(1000)}`, { ignoreCase: false })).toBeUndefined();
   });

@@ -2,8 +2,8 @@
  * Regular expressions with the syntax of RE2, matched in time linear in the text.
  *
  * Filters take expressions from clients. JavaScript's own engine backtracks, so one request with `(a+)+$` would stop the daemon's
- * event loop; and it accepts what the contract's engine (RE2) refuses, which there means "compare as plain text". Hence this one:
- * a Thompson automaton that answers only whether there is a match.
+ * event loop; and it accepts expressions that Go refuses, which Incus compares as plain text. This engine is a Thompson automaton
+ * that only reports whether there is a match. docs/decisions/0027-libraries.md says why it is not re2js.
  */
 
 import { type RegexNode, RegexSyntaxError, parseRegex } from './linear-regex-parser.js';
@@ -13,7 +13,7 @@ export interface LinearRegex {
   test(text: string): boolean;
 }
 
-/** Linear is not bounded: states times characters may be billions. Called with the steps taken; throws to end the work. */
+/** Receives the number of steps taken, and throws to abort. Even linear matching can take billions of steps (states times characters). */
 export type StepMeter = (steps: number) => void;
 
 /** @returns Undefined when RE2 would refuse the expression, or it is beyond `STEPS_MAX`. */
@@ -104,7 +104,7 @@ class Compiler {
     for (const fork of forks) fork.second = this.steps.length;
   }
 
-  /** A split whose first way is the next step; the second is set later. */
+  /** Appends a split whose first branch is the next step. The caller sets the second branch. */
   private fork(): { kind: 'split'; first: number; second: number } {
     const step = { kind: 'split' as const, first: this.steps.length + 1, second: this.steps.length + 1 };
     this.push(step);

@@ -58,16 +58,16 @@ export function compareAddresses(a: IpAddress, b: IpAddress): number {
 
 export const cidrError = (text: string): string => `invalid CIDR address: ${text}`;
 
-/** What is wrong with an Ethernet address in the form `00:16:3e:01:02:03`, or undefined. */
+/** @returns An error message unless the value is a MAC address such as `00:16:3e:01:02:03`. */
 export const macError = (value: string): string | undefined =>
   /^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$/.test(value) ? undefined : 'Invalid MAC address, must be 6 bytes of hex separated by colons';
 
-/** What is wrong with an IP address, or undefined. */
+/** @returns An error message unless the value is an IP address. */
 export const ipError = (value: string): string | undefined => (parseIp(value) ? undefined : `Not an IP address ${quote(value)}`);
 
 const [DOT, COLON] = [0x2e, 0x3a];
 
-/** The parsers read character by character: lists of tens of thousands of addresses pass through them. */
+/** The parsers read character by character, because address sets have up to 100,000 entries (docs/decisions/0027-libraries.md). */
 function parseIpv4(text: string): number[] | undefined {
   const bytes: number[] = [];
   let [byte, digits] = [0, 0];

@@ -6,7 +6,7 @@ export const RESPONSE_CODES = { ok: 0, formatError: 1, failure: 2, noSuchName: 3
 const TSIG = 250;
 const CLASS_ANY = 255;
 
-/** A signature on a message (RFC 8945), with what it was made over. */
+/** A TSIG record (RFC 8945), with the bytes that it signs. */
 export interface Signature {
   readonly key: readonly Buffer[];
   readonly algorithm: readonly Buffer[];
@@ -24,12 +24,12 @@ export interface DnsQuery {
   readonly signature: Signature | undefined;
 }
 
-/** @returns Undefined for what is no question. */
+/** @returns Undefined if the message is malformed or not a standard query. */
 export function readQuery(message: Buffer): DnsQuery | undefined {
   try {
     return parse(message);
   } catch (error) {
-    // It ends before it says what it means to.
+    // The message is truncated or has an invalid name.
     if ((error as Error).name === 'RangeError') return undefined;
     throw error;
   }
@@ -51,8 +51,8 @@ function parse(message: Buffer): DnsQuery | undefined {
     const { labels, end } = readName(message, at);
     const data = end + 10;
     const next = data + message.readUInt16BE(end + 8);
-    if (next > message.length) throw new RangeError('a record that does not end');
-    // A signature is the last record, or it is none.
+    if (next > message.length) throw new RangeError('truncated record');
+    // TSIG counts only as the last record.
     if (message.readUInt16BE(end) === TSIG && left === 1) signature = readSignature(message, { key: labels, at, data });
     at = next;
   }
@@ -76,7 +76,7 @@ function readSignature(message: Buffer, record: { readonly key: Buffer[]; readon
   };
 }
 
-/** A record with its value on the wire. */
+/** A record with its value in wire format. */
 export interface WireRecord {
   readonly labels: readonly Buffer[];
   readonly ttlS: number;
@@ -90,11 +90,11 @@ export const MESSAGE_BYTES_MAX = 64_000;
 export interface Answer {
   readonly code: number;
   readonly records: readonly WireRecord[];
-  /** The answer does not fit: the client is to come back over TCP. */
+  /** Sets the TC flag, so that the client retries over TCP. */
   readonly isTruncated?: boolean;
 }
 
-/** Messages of an answer: a large zone takes several. Names that were written before are pointed at. */
+/** Encodes an answer with name compression. A large zone takes several messages. */
 export function writeAnswer(query: DnsQuery, { code, records, isTruncated = false }: Answer): Buffer[] {
   const messages: Buffer[] = [];
   let writer = new AnswerWriter(query, code, isTruncated);
@@ -151,7 +151,7 @@ class AnswerWriter {
     }
   }
 
-  /** Notes where each of its ends begins, for the next names. */
+  /** Compresses a name, and records the offset of each suffix for later names. */
   private name(labels: readonly Buffer[]): Buffer {
     const written: Buffer[] = [];
     let at = this.size;
@@ -172,7 +172,7 @@ class AnswerWriter {
   }
 }
 
-/** The signature as the last record of a message. */
+/** Appends the TSIG record to a message. */
 export function withSignature(message: Buffer, { key, algorithm, timeS, fudgeS, mac }: Omit<Signature, 'signed'>): Buffer {
   const signed = Buffer.from(message);
   signed.writeUInt16BE(message.readUInt16BE(10) + 1, 10);

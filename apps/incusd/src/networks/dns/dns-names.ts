@@ -1,9 +1,9 @@
-/** Names of the DNS between their text, as zone files have it, and their labels. */
+/** Converts DNS names between zone file text, labels and wire format. */
 
 const LABEL_BYTES_MAX = 63;
 const NAME_BYTES_MAX = 255;
 
-/** Characters of a text with `\.` and `\065` resolved; an escaped one does not end a label. */
+/** The bytes of a name, with the escapes `\.` and `\065` resolved. An escaped dot does not end a label. */
 function* characters(text: string): Generator<{ readonly byte: number; readonly isEscaped: boolean }> {
   const bytes = Buffer.from(text);
   for (let at = 0; at < bytes.length; at++) {
@@ -19,7 +19,7 @@ function* characters(text: string): Generator<{ readonly byte: number; readonly 
   }
 }
 
-/** @returns Undefined for what is no name. `.` and the empty text are the root; a missing dot at the end counts as one. */
+/** @returns Undefined for an invalid name. `.` and the empty string are the root. The final dot is optional. */
 export function labelsOf(text: string): Buffer[] | undefined {
   if (text === '' || text === '.') return [];
   const labels: number[][] = [[]];
@@ -33,14 +33,14 @@ export function labelsOf(text: string): Buffer[] | undefined {
   return isValid && size <= NAME_BYTES_MAX ? labels.map((label) => Buffer.from(label)) : undefined;
 }
 
-/** For comparing: letters of either case are the same. */
+/** A key for comparing names without regard to case. */
 export const nameKey = (labels: readonly Buffer[]): string => labels.map((label) => label.toString('latin1').toLowerCase()).join('\0');
 
-/** With a dot in the end, as keys are named. Dots and backslashes inside labels are escaped. */
+/** The name with a final dot. Dots and backslashes inside labels are escaped. */
 export const nameText = (labels: readonly Buffer[]): string =>
   `${labels.map((label) => label.toString('utf8').replace(/[.\\]/g, '\\$&')).join('.')}.`;
 
-/** @returns The name on the wire, never shortened. */
+/** @returns The name in wire format, without compression. */
 export const wireName = (labels: readonly Buffer[]): Buffer =>
   Buffer.concat([...labels.flatMap((label) => [Buffer.from([label.length]), label]), Buffer.from([0])]);
 
@@ -54,14 +54,14 @@ export function readName(message: Buffer, from: number): { readonly labels: Buff
     if (length === 0) return { labels, end: end ?? at + 1 };
     if (length >= 0xc0) {
       const target = message.readUInt16BE(at) & 0x3fff;
-      // Pointers only ever lead back: so this ends.
-      if (target >= at) throw new RangeError('a name that points ahead');
+      // Pointers must point backwards. With the limit on a name's size, this ends every loop.
+      if (target >= at) throw new RangeError('forward pointer in a name');
       end ??= at + 2;
       at = target;
       continue;
     }
     size += length + 1;
-    if (length > LABEL_BYTES_MAX || size > NAME_BYTES_MAX || at + 1 + length > message.length) throw new RangeError('a bad name');
+    if (length > LABEL_BYTES_MAX || size > NAME_BYTES_MAX || at + 1 + length > message.length) throw new RangeError('invalid name');
     labels.push(message.subarray(at + 1, at + 1 + length));
     at += length + 1;
   }

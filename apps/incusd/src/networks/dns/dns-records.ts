@@ -1,7 +1,7 @@
 import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { labelsOf, wireName } from './dns-names.js';
 
-/** A record as a zone file has it, with whole names. */
+/** A record as in a zone file, with fully qualified names. */
 export interface ZoneEntry {
   readonly name: string;
   readonly ttlS: number;
@@ -9,7 +9,7 @@ export interface ZoneEntry {
   readonly value: string;
 }
 
-/** How one word of a value goes on the wire. `text…` takes all that are left, `bytes…` too, as they are. */
+/** The wire format of one word of a value. A field that ends in `…` takes all remaining words. */
 type Field = 'u8' | 'u16' | 'u32' | 'ip4' | 'ip6' | 'name' | 'text' | 'text…' | 'plain' | 'hex…' | 'base64…';
 
 interface RecordType {
@@ -19,7 +19,7 @@ interface RecordType {
 
 const type = (code: number, ...fields: Field[]): RecordType => ({ code, fields });
 
-/** Types whose values can be served. Numbers are those of the registry. */
+/** The record types that can be served, with their IANA numbers. */
 const TYPES: Readonly<Record<string, RecordType>> = {
   A: type(1, 'ip4'),
   NS: type(2, 'name'),
@@ -96,7 +96,7 @@ const FIELD_NAMES: Readonly<Record<Field, string>> = {
 /** RFC 2181, section 8. */
 export const TTL_MAX_S = 2 ** 31 - 1;
 
-/** Words of a value; one in quotation marks may hold blanks, and ends with the value at the latest. A comment ends it. */
+/** Splits a value into words, up to a comment. A quoted word may contain spaces, and its closing quote may be missing. */
 export function wordsOf(value: string): string[] {
   const words: string[] = [];
   for (const [, quoted, plain] of value.matchAll(/"((?:[^"\\]|\\.)*)(?:"|\\?$)|((?:\\.|[^\s"])+)/gs)) {

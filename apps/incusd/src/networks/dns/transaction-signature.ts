@@ -2,7 +2,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import { type Signature, withSignature } from './dns-message.js';
 import { labelsOf, nameKey, wireName } from './dns-names.js';
 
-/** Hashes by the names that clients call them. */
+/** Node's hash for each TSIG algorithm name. */
 const HASHES: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'hmac-md5.sig-alg.reg.int': 'md5',
@@ -23,7 +23,7 @@ function times({ timeS, fudgeS }: Pick<Signature, 'timeS' | 'fudgeS'>): Buffer {
   return buffer;
 }
 
-/** What is signed besides the message: who signs, how, and when. */
+/** The TSIG variables, which are signed with the message (RFC 8945, section 4.3.3). */
 const variables = (signature: Pick<Signature, 'key' | 'algorithm' | 'timeS' | 'fudgeS'>): Buffer =>
   Buffer.concat([
     wireName(lower(signature.key)),
@@ -41,7 +41,7 @@ function macOf(signature: Pick<Signature, 'algorithm'>, secret: string, parts: r
   return hmac.digest();
 }
 
-/** Whether whoever sent a message has the secret (base64), and sent it a moment ago. */
+/** Whether the MAC matches the secret (Base64), and the signing time is within the allowed clock skew. */
 export function isGenuine(signature: Signature, secret: string, nowMs: number): boolean {
   const expected = macOf(signature, secret, [signature.signed, variables(signature)]);
   const isTimely = Math.abs(nowMs / 1000 - signature.timeS) <= signature.fudgeS;
@@ -52,7 +52,7 @@ const FUDGE_S = 300;
 
 const withLength = (mac: Buffer): Buffer => Buffer.concat([Buffer.from([mac.length >> 8, mac.length & 0xff]), mac]);
 
-/** Signs the messages of an answer with the key of its question. Each rests on the one before. */
+/** Signs the messages of an answer with the key of its query. Each MAC covers the previous one. */
 export function signAnswer(messages: readonly Buffer[], question: Signature, secret: string, nowMs: number): Buffer[] {
   const { key, algorithm } = question;
   const own = { key, algorithm, timeS: Math.floor(nowMs / 1000), fudgeS: FUDGE_S };

@@ -32,7 +32,7 @@ describe('addresses', () => {
     expect(parsed === undefined ? undefined : formatIp(parsed)).toBe(spelled);
   });
 
-  test.each(['', '10.0.0', '10.0.0.256', '10.0.0.01', 'fe80::1%eth0', '1::2::3', '12345::', 'x'])('%j is no address', (text) => {
+  test.each(['', '10.0.0', '10.0.0.256', '10.0.0.01', 'fe80::1%eth0', '1::2::3', '12345::', 'x'])('%j is refused', (text) => {
     expect(parseIp(text)).toBeUndefined();
   });
 
@@ -46,7 +46,7 @@ describe('addresses', () => {
     expect(formatIp(nthAddress(cidr('fd42:1::1/64'), -1))).toBe('fd42:1::ffff:ffff:ffff:ffff');
   });
 
-  test('networks', () => {
+  test('a subnet contains its addresses and overlaps its supernet', () => {
     expect(formatCidr(networkOf(cidr('10.1.2.9/23')))).toBe('10.1.2.0/23');
     expect(contains(cidr('10.1.2.0/23'), cidr('10.1.3.1/32').address)).toBe(true);
     expect(contains(cidr('10.1.2.0/23'), cidr('10.1.4.1/32').address)).toBe(false);

@@ -1,7 +1,7 @@
 import type { Range } from '@incus/base/range-overlap.js';
 import * as parse from '@incus/api/values/address.js';
 
-/** IP addresses as numbers, for arithmetic on subnets; what is an address at all, the contract's parser decides. Pure. */
+/** IP addresses as numbers, for arithmetic on subnets. The parser of `libs/api` decides which strings are valid. */
 
 export type IpFamily = 4 | 6;
 
@@ -38,10 +38,10 @@ export function parseCidr(text: string): IpInterface | undefined {
   return parsed === undefined ? undefined : { address: fromBytes(parsed.address), prefix: parsed.prefixLength };
 }
 
-/** An address as a network of its own. */
+/** The /32 or /128 network of an address. */
 export const hostSubnet = (address: IpAddress): IpInterface => ({ address, prefix: BITS[address.family] });
 
-/** A network, or a single address as one. */
+/** Parses CIDR notation, or a single address as a /32 or /128 network. */
 export function parseSubnet(text: string): IpInterface | undefined {
   const address = parseIp(text);
   return address === undefined ? parseCidr(text) : hostSubnet(address);
@@ -126,10 +126,10 @@ export function eui64Address(network: IpInterface, hwaddr: string): IpAddress | 
   return { family: 6, value: ((networkOf(network).address.value >> 64n) << 64n) | low };
 }
 
-/** An Ethernet address as the contract spells it: six pairs joined by colons. */
+/** A MAC address as Incus writes it: six pairs joined by colons. */
 export const MAC = /^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$/;
 
-/** The name under which an address is found in the reverse tree. */
+/** The reverse DNS name of an address; empty for an invalid address. */
 export function reverseName(text: string): string {
   const ip = parseIp(text);
   if (ip === undefined) return '';
