@@ -3,6 +3,7 @@ import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { configurationMetadata } from '../../apps/incusd/dist/metadata/config-metadata.js';
+import { networkTypes } from '../../libs/drivers/dist/network/registry.js';
 
 /**
  * @typedef {ReturnType<typeof configurationMetadata>['configs'][string][string]} Group
@@ -18,11 +19,7 @@ const { configs } = configurationMetadata();
 const COMMANDS = {
   server: 'incus config set KEY=VALUE',
   instance: 'incus config set INSTANCE KEY=VALUE',
-  network_bridge: 'incus network set NETWORK KEY=VALUE',
-  network_macvlan: 'incus network set NETWORK KEY=VALUE',
-  network_ovn: 'incus network set NETWORK KEY=VALUE',
-  network_physical: 'incus network set NETWORK KEY=VALUE',
-  network_sriov: 'incus network set NETWORK KEY=VALUE',
+  ...Object.fromEntries(networkTypes().map(({ name }) => [`network_${name}`, 'incus network set NETWORK KEY=VALUE'])),
   network_zone: 'incus network zone set ZONE KEY=VALUE',
   storage_dir: 'incus storage set POOL KEY=VALUE',
   storage_volume_dir: 'incus storage volume set POOL VOLUME KEY=VALUE',
@@ -43,11 +40,7 @@ const SECTIONS = [
   ],
   ['Limits of processes', 'kernel', 'Also keys of instances. The value is a number, `unlimited`, or two of them as `SOFT:HARD`.'],
   ['Devices', 'devices', 'Options of the devices of instances and profiles: `incus config device add INSTANCE NAME TYPE KEY=VALUE`.'],
-  ['Bridge networks', 'network_bridge', ''],
-  ['OVN networks', 'network_ovn', ''],
-  ['Physical networks', 'network_physical', ''],
-  ['Macvlan networks', 'network_macvlan', ''],
-  ['SR-IOV networks', 'network_sriov', ''],
+  ...networkTypes().map(({ name, title }) => /** @type {Section} */ ([title, `network_${name}`, ''])),
   ['Network zones', 'network_zone', ''],
   ['Storage pools: dir', 'storage_dir', 'Keys that begin with `volume.` are defaults for new volumes.'],
   ['Storage pools: btrfs', 'storage_btrfs', ''],
