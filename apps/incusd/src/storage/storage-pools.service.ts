@@ -36,7 +36,8 @@ import { StoreOf } from '../store.port.js';
 import { IntentLog } from '../volumes/intent-log.js';
 import { checkPoolKeys, ClusteredPools } from './clustered-pools.service.js';
 import { PoolsReconciler } from './pools.reconciler.js';
-import { POOL_NOTE, PoolMounts } from './pool-mounts.js';
+import { POOL_NOTE } from './pool-leftovers.js';
+import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 

@@ -20,6 +20,9 @@ import { InstanceVolumes } from './instance-volumes.port.js';
 import { InstanceVolumesService } from './instance-volumes.service.js';
 import { Patches } from './patches.js';
 import { PoolsReconciler } from './pools.reconciler.js';
+import { DeviceNodeGuard } from './device-node-guard.js';
+import { KnownPools } from './known-pools.js';
+import { PoolLeftovers } from './pool-leftovers.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { StorageFacts } from './storage-facts.port.js';
@@ -83,6 +86,9 @@ const ports = [
   ],
   providers: [
     storageDriversProvider,
+    DeviceNodeGuard,
+    KnownPools,
+    PoolLeftovers,
     PoolMounts,
     PoolsReconciler,
     ClusteredPools,
@@ -106,7 +112,6 @@ const ports = [
     VolumeFiles,
     VolumeImportService,
     VolumeSnapshotsService,
-    VolumeSnapshotKind,
     InstanceLinks,
     InstanceRelinks,
     InstanceVolumesService,

@@ -1,0 +1,78 @@
+import { join } from 'node:path';
+import { Inject, Injectable } from '@nestjs/common';
+import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { Settings } from '../config/settings.js';
+import { type MemberName, MemberNameOf } from '../member/member-name.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
+import { DeviceNodeGuard } from './device-node-guard.js';
+import { ownerOf, refOf } from './volume-names.js';
+
+/** The pools in the database, as this member sees them. They are cached while the change feed is followed. */
+@Injectable()
+export class KnownPools {
+  private pools: ReadonlyMap<string, StoragePoolRecord> | undefined;
+  private unwatch: (() => void) | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Settings private readonly settings: Settings,
+    @MemberNameOf private readonly memberName: MemberName,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(DeviceNodeGuard) private readonly deviceNodes: DeviceNodeGuard,
+  ) {}
+
+  /** @param onChange Called when pools or members may have changed. */
+  follow(onChange: () => void): void {
+    const forget = (): void => {
+      this.pools = undefined;
+      onChange();
+    };
+    this.unwatch = this.store.watch(
+      (commit) => {
+        if (commit.changes.some(({ table }) => table.startsWith('storage_pools') || table.startsWith('nodes'))) forget();
+      },
+      { onGap: forget },
+    );
+  }
+
+  unfollow(): void {
+    this.unwatch?.();
+  }
+
+  byName(): ReadonlyMap<string, StoragePoolRecord> {
+    // Nothing is kept before the change feed is followed, or it would grow stale.
+    const pools =
+      this.pools ?? this.store.readNow((view) => new Map(listStoragePools(view, this.thisMember.id).map((pool) => [pool.name, pool])));
+    if (this.unwatch !== undefined) this.pools = pools;
+    return pools;
+  }
+
+  specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {
+    const path = join(this.settings.paths.storagePools, pool.name);
+    const storedVolume = (volume: VolumeRef): VolumeSpec | undefined => this.storedVolume(pool.name, volume);
+    const { deviceNodes } = this;
+    return { name: pool.name, driver: pool.driver, config: pool.config, path, member: `${this.thisMember.id}`, deviceNodes, storedVolume };
+  }
+
+  /** This member's key in the database. */
+  memberId(view: View): number {
+    return memberId(view, this.memberName());
+  }
+
+  private storedVolume(pool: string, { type, diskName }: VolumeRef): VolumeSpec | undefined {
+    if (type === 'image') return undefined;
+    // On disk the name of an ISO volume has a suffix, with which the name of a different volume may end, too.
+    for (const isDisk of [false, true]) {
+      const owner = ownerOf({ type, diskName }, isDisk);
+      if (owner === undefined) return undefined;
+      const row = this.store.readNow((view) => findStorageVolume(view, { ...owner, pool, type, nodeId: this.thisMember.id }));
+      if (row !== undefined && refOf(row).diskName === diskName) return { type, diskName, content: row.contentType, config: row.config };
+    }
+    return undefined;
+  }
+
+}
