@@ -23,7 +23,7 @@ import { PoolsReconciler } from './pools.reconciler.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
 /**
- * Creation of pools that several members have. The contract's way has two steps: each member's share is defined first
+ * Creation of pools that several members have. Incus' way has two steps: each member's share is defined first
  * (`target`), then the pool is created as a whole. As an extension the second step alone will do: every member gets the same
  * share then, but for what is said of single ones (`x_member_config`), and all or none. Members that are offline make theirs
  * when they are back.
@@ -38,7 +38,7 @@ export class ClusteredPools {
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,
   ) {}
 
-  /** Whether a pool is created for more than this member. @throws Fault `invalid` for values of members that there cannot be */
+  /** Whether the pool is created on more members than this one. @throws Fault `invalid` for member-specific values outside a cluster */
   concerns(view: View, { name, x_member_config: configs = {} }: StoragePoolsPost): boolean {
     const pool = findStoragePool(view, this.thisMember.id, name);
     const isShared = Object.keys(configs).length > 0;
@@ -46,7 +46,7 @@ export class ClusteredPools {
     return isShared || membersOf(view).length > 1 || (pool !== undefined && pool.status !== 'Created');
   }
 
-  /** One member's share. @param event Announces the first. @throws Fault */
+  /** Defines the pool on one member. @param event Emitted for the first member. @throws Fault */
   async define(target: string, post: StoragePoolsPost, event: AnnouncedEvent): Promise<void> {
     if (!this.thisMember.isClustered) throw notFound('Cluster member not found');
     if (Object.keys(post.x_member_config ?? {}).length > 0) throw invalid('x_member_config cannot be used with target');
@@ -58,7 +58,7 @@ export class ClusteredPools {
     });
   }
 
-  /** @throws Fault `internal`, as in the contract. What was defined before stays, to be tried again; all else is undone. */
+  /** @throws Fault `internal`, as in Incus. Earlier definitions stay for a retry; everything else is undone. */
   async create(post: StoragePoolsPost, event: AnnouncedEvent): Promise<void> {
     for (const key of Object.keys(post.config))
       if (MEMBER_POOL_KEYS.has(key)) throw new Fault('internal', `Config key ${quote(key)} is cluster member specific`);
@@ -66,7 +66,7 @@ export class ClusteredPools {
     for (const config of [{}, ...Object.values(post.x_member_config ?? {})]) driver.pools.validate({ ...post.config, ...config });
     const { id, isNew } = await this.store.transaction((tx) => this.want(tx, post));
     try {
-      // This member's part first: what fails here leaves the others as they are.
+      // This member comes first, so that a failure here leaves the others unchanged.
       await this.reconciler.make(id);
       await this.peers.make('storage-pool', id);
     } catch (error) {
@@ -84,14 +84,14 @@ export class ClusteredPools {
     return this.peers.confirm(caller, { kind: 'storage-pool', ...change });
   }
 
-  /** Whoever made its part removes it. */
+  /** Each member that created the pool removes it. */
   private async undo(id: number): Promise<void> {
     await this.store.transaction((tx) => deleteStoragePool(tx, id));
     // The client gets the error of the creation. A member that keeps a leftover logs that.
     await this.peers.failuresOf(undefined, { kind: 'storage-pool', baseRevision: this.store.revision, here: this.reconciler.reconcile() });
   }
 
-  /** Nothing of it may be used before all have it: so it is marked until then. */
+  /** The pool stays marked as unusable until all members have created it. */
   private async want(tx: Tx, post: StoragePoolsPost): Promise<{ readonly id: number; readonly isNew: boolean }> {
     const members = membersOf(tx);
     const configs: MemberConfigs = post.x_member_config ?? {};
@@ -127,7 +127,7 @@ export class ClusteredPools {
 
 const membersOf = (view: View) => listNodes(view).filter((node) => node.state !== 'pending');
 
-/** @throws Fault `invalid` for keys that are not to be changed that way. */
+/** @throws Fault `invalid` for a member-specific key without a target, or a cluster-wide key with one */
 export function checkPoolKeys(
   current: StoragePoolRecord,
   config: Readonly<Record<string, string>>,

@@ -18,7 +18,7 @@ import { lifecycleEvent } from '../events/event-hub.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
 import { diskName, type NamedVolume, projectOfVolume, volumeType } from './volume-names.js';
 
-/** What everything that makes, finds and removes custom volumes has in common. */
+/** Helpers for creating, finding and removing custom volumes. */
 
 /**
  * The volume that a request names, on this member.
@@ -37,7 +37,7 @@ export function checkFree(view: View, key: VolumeKey): void {
 }
 
 /**
- * Judges what every request for a new volume says, whatever its content comes from.
+ * Validates the fields that all requests for a new volume have, whatever its source.
  * @throws Fault
  */
 export function requestedContent(post: StorageVolumesPost): VolumeContentType {
@@ -55,7 +55,7 @@ export async function removeWithSnapshots({ driver, spec }: UsablePool, volume: 
   await driver.volumes.delete(spec, volume);
 }
 
-/** The contract names volumes in events as they are called on disk. */
+/** Events use the volume's name on disk, as in Incus. */
 export function volumeEvent(
   caller: Caller | undefined,
   action: string,

@@ -23,9 +23,9 @@ import { VolumeTurns } from './volume-turns.js';
 
 const KEYS: Readonly<Record<DaemonFolder, string>> = { backups: 'storage.backups_volume', images: 'storage.images_volume' };
 const FOLDERS: readonly DaemonFolder[] = ['backups', 'images'];
-/** Folders that are always there, and their modes. */
+/** Directories that the daemon always creates, with their modes. */
 const BACKUP_FOLDERS = ['custom', 'instances'];
-/** What file systems put into an empty volume by themselves. */
+/** Entries that file systems create in an empty volume. */
 const NOT_CONTENT = new Set(['lost+found', '.zfs']);
 const CLEAR = { kind: 'clear' } as const;
 
@@ -51,7 +51,7 @@ export class DaemonStorageService {
     @Log private readonly log: Log,
   ) {}
 
-  /** Whether the volumes that are new in a configuration can be used. @throws Fault */
+  /** Checks that the volumes that a configuration adds are usable. @throws Fault */
   async validate(before: Readonly<ConfigMap>, after: Readonly<ConfigMap>): Promise<void> {
     for (const folder of FOLDERS) {
       const key = KEYS[folder];
@@ -67,7 +67,7 @@ export class DaemonStorageService {
     }
   }
 
-  /** Moves what `after` wants elsewhere, calls `save` to store the configuration, and empties the old places. */
+  /** Moves the directories whose volume changes, calls `save` to store the configuration, and empties the old locations. */
   async follow(before: Readonly<ConfigMap>, after: Readonly<ConfigMap>, save: () => Promise<void>): Promise<void> {
     const moving = FOLDERS.filter((folder) => (before[KEYS[folder]] ?? '') !== (after[KEYS[folder]] ?? ''));
     const steps = moving.map(
@@ -78,7 +78,7 @@ export class DaemonStorageService {
     await steps.reduceRight<() => Promise<void>>((next, step) => () => step(next), save)();
   }
 
-  /** After the pools are mounted: puts right what a crash left, and makes the folders that are always there. */
+  /** Call after the pools are mounted. Repairs an interrupted move and creates the standard directories. */
   async start(): Promise<void> {
     const config = this.local.config();
     for (const folder of FOLDERS) {
@@ -87,7 +87,7 @@ export class DaemonStorageService {
         await (volume === '' ? this.comeHome(folder) : this.settleOn(folder, volume));
         if (folder === 'backups') await makeBackupFolders(this.folders.path(folder));
       } catch (error) {
-        this.log.error({ err: error, folder, volume }, 'could not use the volume of a daemon folder');
+        this.log.error({ err: error, folder, volume }, 'could not use the volume of a daemon directory');
       }
     }
     await this.intents.recover(
@@ -96,7 +96,7 @@ export class DaemonStorageService {
     );
   }
 
-  /** @param target POOL/VOLUME; empty: the folder itself. `source` likewise. */
+  /** @param target POOL/VOLUME; empty: the directory itself. `source` likewise. */
   private async move(folder: DaemonFolder, source: string, target: string, save: () => Promise<void>): Promise<void> {
     await this.folders.closed(folder, async () => {
       const link = this.folders.path(folder);
@@ -117,7 +117,7 @@ export class DaemonStorageService {
       await this.leave(link, source).catch((error: unknown) =>
         this.log.error(
           { err: error, folder, source },
-          'could not delete the old files of a moved daemon folder; the next start retries it',
+          'could not delete the old files of a moved daemon directory; the next start retries it',
         ),
       );
     });
@@ -129,7 +129,7 @@ export class DaemonStorageService {
     undo.add('delete the recovery note', () => this.local.clearVolumeIntent(intentOf(volume), CLEAR));
   }
 
-  /** The folder, or the link to another volume, becomes a link to `to`. */
+  /** The directory, or the link to another volume, becomes a link to `to`. */
   private async replaceByLink(link: string, to: string, before: string | undefined, undo: Undo): Promise<void> {
     if (before === undefined) {
       await rename(link, `${link}.old`);
@@ -139,7 +139,7 @@ export class DaemonStorageService {
     undo.add('restore the previous link', () => (before === undefined ? unlink(link) : pointTo(link, before)));
   }
 
-  /** The link becomes the folder that was made beside it. */
+  /** The link becomes the directory that was made beside it. */
   private async replaceLink(link: string, to: string, before: string, undo: Undo): Promise<void> {
     await unlink(link);
     undo.add('restore the previous link', () => pointTo(link, before));
@@ -165,12 +165,12 @@ export class DaemonStorageService {
 
   private async copy(from: string, to: string): Promise<void> {
     for (const name of await contentOf(from)) await this.copier.copy(join(from, name), join(to, name));
-    // The old place is emptied soon: what is here must not be in memory only by then.
+    // The old location is emptied next, so this copy must be on disk first.
     const synced = await run(['sync', '--file-system', '--', to], { timeoutMs: 600_000 });
     if (synced.exitCode !== 0) throw new Fault('internal', `Failed to write everything to disk: ${synced.stderr.trim()}`);
   }
 
-  /** Nothing is on a volume. A folder moved aside was not replaced for good. */
+  /** No volume is configured, so a directory that was moved aside must come back. */
   private async comeHome(folder: DaemonFolder): Promise<void> {
     const link = this.folders.path(folder);
     await rm(`${link}.new`, { recursive: true, force: true });
@@ -185,7 +185,7 @@ export class DaemonStorageService {
     if ((await typeOf(path)) !== 'directory') throw new Fault('unavailable', 'The directory of the volume is missing', { path });
     const isRight = (await typeOf(link)) === 'link' && (await readlink(link)) === path;
     if (!isRight) {
-      // A folder in its place was made by a start that came between, or by a move that was never stored.
+      // A directory in its place was made by a start that came between, or by a move that was never stored.
       if ((await typeOf(link)) === 'directory') await rm(link, { recursive: true, force: true });
       await pointTo(link, path);
     }
@@ -250,7 +250,7 @@ async function makeEmpty(path: string): Promise<void> {
   await mkdir(path);
 }
 
-/** Nobody else may look into it. */
+/** Only root may read it. */
 async function takeOver(path: string): Promise<void> {
   await chmod(path, 0o700);
   if (process.getuid?.() === 0) await chown(path, 0, 0);
@@ -266,7 +266,7 @@ async function typeOf(path: string): Promise<'missing' | 'directory' | 'link' | 
   }
 }
 
-/** Made aside and renamed, so that where there was a link there is one at any time. */
+/** Created under a temporary name and renamed, so that the link is never missing. */
 async function pointTo(link: string, target: string): Promise<void> {
   const aside = `${link}.link`;
   await rm(aside, { force: true });

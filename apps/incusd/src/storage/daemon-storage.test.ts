@@ -32,7 +32,7 @@ const images = (): string => (isLink(at('images')) ? readlinkSync(at('images')) 
 
 beforeEach(() => writeFileSync(at('images', 'content'), 'of an image'));
 
-test('content moves onto a volume, to another one and back', async () => {
+test('content moves onto a volume, to a different volume and back', async () => {
   await set({ 'storage.images_volume': 'pool/a', 'storage.backups_volume': '' });
   expect([images(), readdirSync(volume('a')), existsSync(at('images.old'))]).toEqual([volume('a'), ['content'], false]);
   await set({ 'storage.images_volume': 'pool/b' });
@@ -88,7 +88,7 @@ test('a change that cannot be stored moves everything back', async () => {
   expect([notes(), existsSync(at('images.old'))]).toEqual([[], false]);
 });
 
-test('who reads or writes there is waited for, also when it goes there twice', async () => {
+test('a move waits for readers and writers, including nested ones', async () => {
   const folders = slice.get(DaemonFolders);
   const order: string[] = [];
   let leave: () => void = () => undefined;
@@ -103,7 +103,7 @@ test('who reads or writes there is waited for, also when it goes there twice', a
   expect(order).toEqual(['used', 'moved', 'late']);
 });
 
-test('a start finds the volume again, and makes good what a crash left', async () => {
+test('a restart finds the volume again and repairs an interrupted move', async () => {
   // Killed after the link was there, before the configuration was stored.
   await slice.stop();
   renameSync(at('images'), at('images.old'));

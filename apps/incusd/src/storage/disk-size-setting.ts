@@ -24,7 +24,7 @@ export async function reconcileDiskSize(directory: string, config: ConfigMap, fo
     await followers.raiseSetting(bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}MiB` : `${bytes}B`);
 }
 
-/** For a custom block volume that has got the content of a snapshot or of a different volume. Called in the volume's turn. */
+/** For a custom block volume after a restore or refresh. Call it in the volume's turn. */
 export async function reconcileVolumeSize(
   store: Store,
   { driver, spec }: { readonly driver: StorageDriver; readonly spec: PoolSpec },

@@ -28,7 +28,7 @@ export class ForeignObjectsService implements ForeignObjects {
     await driver.volumes.checkForeignObjects(spec, target, { ...change, storedSnapshots: this.snapshotsOf(row) });
   }
 
-  /** Those with a row, and those that an interrupted change has left behind. */
+  /** The snapshots in the database, and those that an interrupted change left behind. */
   private snapshotsOf({ id, pool, project, name, type }: StorageVolumeRecord): Set<string> {
     const stored = this.store.readNow((view) => [
       ...listVolumeSnapshots(view, id).map((snapshot) => snapshot.name),

@@ -8,7 +8,7 @@ import { VolumeBackupsService } from './volume-backups/volume-backups.service.js
 import type { NamedVolume } from './volume-names.js';
 import { VolumeSnapshotsService } from './volume-snapshots/volume-snapshots.service.js';
 
-/** Volumes with everything about them in one request. */
+/** Volumes together with their state, snapshots and backups. */
 @Injectable()
 export class FullVolumesService {
   constructor(

@@ -7,8 +7,8 @@ import type { InstanceVolume } from './instance-volumes.port.js';
 type Linked = Pick<InstanceVolume, 'type' | 'key'>;
 
 /**
- * Links to volumes and folders of snapshots where operators and tools look for instances: `containers/KEY` and so on.
- * Made and removed synchronously: a trip through the thread pool takes longer than all of it.
+ * Links to volumes and directories of snapshots where operators and tools look for instances: `containers/KEY` and so on.
+ * They are created and removed synchronously, which is faster than the thread pool.
  */
 @Injectable()
 export class InstanceLinks {
@@ -18,7 +18,7 @@ export class InstanceLinks {
     makeLink(this.pathOf(volume), target);
   }
 
-  /** @param target Only a link that leads there: the name may be that of a volume in another pool by now. */
+  /** @param target Removes only a link to this path: the name may belong to a volume in a different pool by now. */
   unlink(volume: Linked, target?: string): void {
     removeLink(this.pathOf(volume), target);
   }
@@ -54,7 +54,7 @@ function removeLink(link: string, target: string | undefined): void {
   rmSync(link, { force: true });
 }
 
-/** A link left by a crash is replaced: made aside and renamed, so that there is one at any time. */
+/** Replaces an existing link by a rename, so that the link is never missing. */
 function makeLink(link: string, target: string): void {
   const aside = `${link}.new`;
   rmSync(aside, { force: true });
@@ -63,7 +63,7 @@ function makeLink(link: string, target: string): void {
   renameSync(aside, link);
 }
 
-/** On machines without root (fake drivers) links belong to whoever runs the daemon. */
+/** Without root (fake drivers), links belong to the user who runs the daemon. */
 function giveToRoot(link: string): void {
   try {
     lchownSync(link, 0, 0);

@@ -4,7 +4,7 @@ import type { InstanceVolume } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
 import { configOf } from './instance-volumes.service.js';
 
-/** For volumes that were there before their rows. */
+/** Links volumes that were recovered or taken over. */
 @Injectable()
 export class InstanceRelinks {
   constructor(
@@ -12,7 +12,7 @@ export class InstanceRelinks {
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
   ) {}
 
-  /** Links to volume and snapshots, and the limit of the volume, as for every instance. Safe to repeat. */
+  /** Creates the links to the volume and its snapshots, and applies its quota. Safe to repeat. */
   async relink(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = { type: volume.type, diskName: volume.key };

@@ -19,13 +19,13 @@ export interface CopyOptions {
 
 /** What instances need of the storage pools for snapshots and copies. Implemented by the storage feature. */
 export interface InstanceVolumeSnapshots {
-  /** Database row of a snapshot, inside the transaction that creates the instance's: the volume's of now. */
+  /** Inserts the volume snapshot's row with the volume's current keys, in the transaction that creates the instance snapshot. */
   insertRow(tx: Tx, volume: InstanceVolume, snapshot: string, createdAt: string): Promise<void>;
   renameRow(tx: Tx, volume: InstanceVolume, snapshot: string, newName: string): Promise<void>;
   removeRow(tx: Tx, volume: InstanceVolume, snapshot: string): Promise<void>;
-  /** Gives the volume's row what the snapshot's has. */
+  /** Restores the volume's row from the snapshot's. */
   restoreRow(tx: Tx, volume: InstanceVolume, snapshot: string): Promise<void>;
-  /** Rows of a copied volume and of those of its snapshots that are named, as the source's are now. */
+  /** Inserts the rows of a copied volume and of the named snapshots, from the source's current rows. */
   copyRows(tx: Tx, source: CopiedVolume, target: InstanceVolume, snapshots: readonly string[]): Promise<void>;
 
   exists(volume: InstanceVolume, snapshot: string): Promise<boolean>;
@@ -33,11 +33,11 @@ export interface InstanceVolumeSnapshots {
   path(volume: InstanceVolume, snapshot: string): Promise<string>;
   /** The copy on disk and the link `containers-snapshots/KEY`. Undoes itself on failure. */
   create(volume: InstanceVolume, snapshot: string, signal: AbortSignal, fill?: Fill): Promise<void>;
-  /** Whether the instance can go on during {@link create}. */
+  /** Whether the instance can keep running during {@link create}. */
   isAtomic(volume: InstanceVolume): Promise<boolean>;
   /** @throws Fault when the new name is taken. */
   rename(volume: InstanceVolume, snapshot: string, newName: string): Promise<void>;
-  /** Copy and, with the last one, folder and link. Safe to repeat. */
+  /** Removes the snapshot, and after the last one its directory and link. Safe to repeat. */
   remove(volume: InstanceVolume, snapshot: string): Promise<void>;
   /** The volume's content becomes the snapshot's; the former one waits for {@link finishRestore} or {@link undoRestore}. */
   restore(volume: InstanceVolume, snapshot: string, signal: AbortSignal): Promise<void>;
@@ -45,10 +45,10 @@ export interface InstanceVolumeSnapshots {
   requireCountedSize(volume: InstanceVolume): Promise<void>;
   finishRestore(volume: InstanceVolume): Promise<void>;
   undoRestore(volume: InstanceVolume): Promise<void>;
-  /** A new volume with its snapshots and links from another one. Undoes itself on failure. */
+  /** Copies a volume with its snapshots, and creates the links. Undoes itself on failure. */
   copy(source: CopiedVolume, target: InstanceVolume, snapshots: readonly string[], options: CopyOptions): Promise<void>;
   /**
-   * Another volume's content instead of its own, and more of that one's snapshots; the former content waits for {@link finishRestore}
+   * Refreshes the content and adds the missing snapshots from a different volume. The former content waits for {@link finishRestore}
    * or {@link undoRestore}. Undoes itself on failure.
    */
   replace(source: CopiedVolume, target: InstanceVolume, snapshots: readonly string[], options: CopyOptions): Promise<void>;

@@ -85,7 +85,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
   }
 
   async isAtomic(volume: InstanceVolume): Promise<boolean> {
-    // A virtual machine has its disk and its files in two volumes.
+    // A VM has its disk and its files in two volumes.
     if (volume.type !== 'container') return false;
     const { driver, spec } = this.mounts.usable(volume.pool);
     return driver.snapshots.areAtomic(spec);

@@ -4,15 +4,15 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { port } from '../port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 
-/** What instances need of the storage pools to travel. Implemented by the storage feature. */
+/** What the migration of instances needs from storage pools. Implemented by the storage feature. */
 export interface InstanceVolumeTransfers {
-  /** Best first. @throws Fault as `InstanceVolumes.checkPool`; `not-implemented` for pools whose volumes cannot travel */
+  /** Best first. @throws Fault as `InstanceVolumes.checkPool` */
   types(volume: Pick<InstanceVolume, 'pool' | 'type'>): readonly TransferType[];
   /** Those of {@link types} that can do one transfer. */
   typesFor(volume: InstanceVolume, scope: TransferScope): Promise<readonly TransferType[]>;
-  /** What the disk of a virtual machine holds, for the other side to make room; 0 for containers. */
+  /** The size of a VM's disk, which the target allocates; 0 for containers. */
   diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number>;
-  /** The part of a volume's configuration that its pool knows: the rest may be of another kind of pool. */
+  /** The keys that the pool's driver accepts. The others may come from a different driver. */
   known(volume: InstanceVolume, config: ConfigMap): Record<string, string>;
   exists(volume: InstanceVolume): Promise<boolean>;
   /** @param snapshot Undefined: the volume itself. */

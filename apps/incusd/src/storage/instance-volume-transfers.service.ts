@@ -15,7 +15,7 @@ import { PoolMounts } from './pool-mounts.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
-/** Volumes of instances on their way to other pools and servers. */
+/** Sends and receives the volumes of instances. */
 @Injectable()
 export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
   constructor(

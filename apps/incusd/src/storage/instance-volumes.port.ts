@@ -5,7 +5,7 @@ import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repositor
 import type { Tx } from '@incus/db/store/store.js';
 import { port } from '../port.js';
 
-/** An instance's own volume: which pool, and what the instance is called there. */
+/** The root volume of an instance. */
 export interface InstanceVolume {
   readonly pool: string;
   readonly project: string;
@@ -13,9 +13,9 @@ export interface InstanceVolume {
   /** Name on disk: `NAME` in the default project, else `PROJECT_NAME`. */
   readonly key: string;
   readonly type: 'container' | 'virtual-machine';
-  /** What a new volume may hold, as the root disk says; empty or undefined: what the pool presets, if anything. */
+  /** The root disk's `size`. Empty or undefined: the pool's `volume.size`, if set. */
   readonly size?: string | undefined;
-  /** Of a virtual machine: what may lie beside its disk. */
+  /** The root disk's `size.state`: space for a VM's files beside its disk. */
   readonly stateSize?: string | undefined;
   /** The volume's own keys, while it has no row on this member. */
   readonly config?: Readonly<Record<string, string>> | undefined;
@@ -48,7 +48,7 @@ export interface InstanceVolumes {
   receive(volume: InstanceVolume, request: ReceiveRequest, ownerUid: number): Promise<void>;
   /** Directory, snapshots and links, safe to repeat. */
   remove(volume: InstanceVolume): Promise<void>;
-  /** Makes the links to it and to its snapshots, wherever those of its name lead. */
+  /** Creates the links to the volume and its snapshots, replacing any of the same name. */
   link(volume: InstanceVolume): void;
   /** Snapshots go with the volume. */
   rename(volume: InstanceVolume, newName: string, newKey: string): Promise<void>;
@@ -61,9 +61,9 @@ export interface InstanceVolumes {
   isShared(volume: Pick<InstanceVolume, 'pool'>): boolean;
   /** Removes the links to a shared volume and deactivates it, because a different member owns it now. */
   release(volume: InstanceVolume): Promise<void>;
-  /** What a member that is gone had begun with the volume is taken back, and the volume is linked here. */
+  /** Undoes a restore that a lost member left unfinished, and links the volume on this member. */
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
-  /** Before the directory is used. @throws Fault that names a volume that is damaged or locked */
+  /** Activates the volume. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
   reach(volume: InstanceVolume): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
@@ -74,12 +74,12 @@ export interface InstanceVolumes {
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
 }
 
-/** A custom volume as an instance is given it. */
+/** A custom volume that is attached to an instance. */
 export interface AttachedVolume {
   readonly content: VolumeContent;
   /** Absolute directory. */
   readonly path: string;
-  /** Its owners are ids of the host, also inside (`security.unmapped`). */
+  /** Containers see the host's IDs of its files (`security.unmapped`). */
   readonly isUnmapped: boolean;
 }
 

@@ -215,7 +215,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     };
   }
 
-  /** The row of an unpacked image: as long as the pool has it, it is one of its volumes. */
+  /** Inserts the row that lists a cached image among the pool's volumes. */
   private async showImage({ pool, type }: Pick<InstanceVolume, 'pool' | 'type'>, fingerprint: string): Promise<void> {
     const key = { pool, project: DEFAULT_PROJECT, type: 'image', name: fingerprint } as const;
     if (this.store.readNow((view) => findStorageVolume(view, key)) !== undefined) return;

@@ -27,7 +27,7 @@ const create = (volume = VOLUME): Promise<void> => volumes.create(volume, undefi
 const link = (key: string): string => join(slice.dir, 'containers', key);
 const rows = async (): Promise<StorageVolume[]> => slice.ok('GET', '/1.0/storage-pools/pool/volumes/container?recursion=1');
 
-test('a directory in the pool, and a link to it where instances are looked for', async () => {
+test('a new volume has a directory in the pool and a link in the instances directory', async () => {
   await create();
   expect(readlinkSync(link('c1'))).toBe(join(slice.dir, 'storage-pools', 'pool', 'containers', 'c1'));
   expect(volumes.path(VOLUME)).toBe(readlinkSync(link('c1')));
@@ -37,7 +37,7 @@ test('a directory in the pool, and a link to it where instances are looked for',
   expect(existsSync(volumes.path(VOLUME))).toBe(false);
 });
 
-test('nothing stays behind when it cannot be made', async () => {
+test('a failed creation leaves nothing behind', async () => {
   slice.pools.failNext('createVolume', new Fault('internal', 'disk full'));
   await expect(create()).rejects.toThrow('disk full');
   expect(readdirSync(join(slice.dir, 'containers'))).toEqual([]);
@@ -53,7 +53,7 @@ test('a rename moves directory and link, or neither', async () => {
   expect(readdirSync(join(slice.dir, 'containers')).sort()).toEqual(['c1', 'c2']);
 });
 
-test('its row takes what the pool presets, but never a size', async () => {
+test('the row of a volume takes the presets of the pool, except the size', async () => {
   await slice.store.transaction((tx) => volumes.insert(tx, VOLUME, { 'user.a': 'b' }));
   expect(await rows()).toMatchObject([
     {
@@ -74,7 +74,7 @@ test('its row takes what the pool presets, but never a size', async () => {
   );
 });
 
-test('pools that are not there, and volumes of other projects', async () => {
+test('unknown pools and volumes of other projects are not found', async () => {
   expect(volumes.poolNames()).toEqual(['pool']);
   expect(() => volumes.checkPool('nowhere')).toThrow('Storage pool not found');
   await slice.ok('POST', '/1.0/projects', { name: 'guest', config: { 'features.storage.volumes': 'false' } });

@@ -74,5 +74,4 @@ export class KnownPools {
     }
     return undefined;
   }
-
 }

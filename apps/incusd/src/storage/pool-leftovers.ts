@@ -9,7 +9,7 @@ import { IntentLog } from '../volumes/intent-log.js';
 import { KnownPools } from './known-pools.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
-/** Type of the notes about pools that are being made; their value is the driver and the configuration. */
+/** The type of intent for a pool that is being created. Its value holds the driver and the configuration. */
 export const POOL_NOTE = 'pool';
 
 /** Removes what is left of pools whose creation a crash interrupted. */
@@ -35,13 +35,14 @@ export class PoolLeftovers {
       ({ type }) => type === POOL_NOTE,
       async ({ pool: name, value }) => {
         const made = JSON.parse(value) as { readonly driver: string; readonly config: Readonly<Record<string, string>> };
-        if (!this.known.byName().has(name)) await (await this.drivers.require(made.driver)).pools.abandon(this.known.specOf({ name, ...made }));
+        if (!this.known.byName().has(name))
+          await (await this.drivers.require(made.driver)).pools.abandon(this.known.specOf({ name, ...made }));
       },
     );
   }
 
   /**
-   * A crash between the directory and the row of a new pool leaves the directory. Only empty folders are removed: what
+   * A crash between the directory and the row of a new pool leaves the directory. Only empty directories are removed: what
    * holds anything may be a pool of a database that was lost, and is left to the operator.
    */
   private async clearAbandoned(): Promise<void> {
@@ -58,10 +59,9 @@ export class PoolLeftovers {
       }
     }
   }
-
 }
 
-/** Removes a tree of nothing but folders, or nothing at all. */
+/** Removes a tree of nothing but directories, or nothing at all. */
 async function removeEmptyFolders(path: string): Promise<void> {
   const entries = await readdir(path, { withFileTypes: true, recursive: true });
   if (entries.some((entry) => !entry.isDirectory())) throw new Fault('conflict', 'The directory is not empty');

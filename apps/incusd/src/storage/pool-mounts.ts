@@ -12,7 +12,7 @@ import { KnownPools } from './known-pools.js';
 import { PoolLeftovers } from './pool-leftovers.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
-/** A pool whose device was missing may get it back: so often it is tried again. */
+/** Interval between attempts to mount an unavailable pool, whose device may come back. */
 const RETRY_MS = 60_000;
 
 /** Mounts this member's pools. A pool that cannot be mounted is unavailable and is retried; the daemon continues without it. */
@@ -121,7 +121,7 @@ export class PoolMounts {
     return this.known.memberId(view);
   }
 
-  /** Why a pool could not be used says nothing of a later one with its name. */
+  /** A new pool must not inherit the failure of a deleted pool with the same name. */
   private forgetUnknown(): void {
     if (this.unavailable.size === 0) return;
     const pools = this.known.byName();
@@ -156,6 +156,4 @@ export class PoolMounts {
     }
     this.retryLater();
   }
-
 }
-

@@ -86,7 +86,7 @@ export class PoolsReconciler {
     });
   }
 
-  /** Leaves the pools of this member as they are, whatever the database says, until {@link release}. */
+  /** Stops applying database changes to this member's pools until {@link release}. */
   async hold(): Promise<void> {
     await this.next(async () => void (this.isHeld = true));
   }
@@ -96,7 +96,7 @@ export class PoolsReconciler {
     await this.reconcile();
   }
 
-  /** Resolves when everything the database said at the call has been tried, to the pools that could not be applied. */
+  /** Waits until all changes committed before the call have been tried. @returns the pools that failed */
   reconcile(): Promise<ApplyFailure[]> {
     return this.next(() => this.pass());
   }
@@ -157,7 +157,7 @@ export class PoolsReconciler {
     const driver = await this.drivers.require(pool.driver);
     const asked = this.mounts.specOf(pool);
     const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
-    // Of an earlier attempt that a crash ended. What holds volumes is no such thing, and is refused.
+    // Removes the remains of an attempt that a crash interrupted. Fails if they hold volumes.
     await driver.pools.abandon(filled);
     await Undo.run(async (undo) => {
       const spec = { ...filled, config: await driver.pools.create(filled) };

@@ -18,7 +18,7 @@ const targetOf = (query: URLSearchParams): string => query.get('target') ?? '';
 export class StoragePoolsController {
   constructor(@Inject(StoragePoolsService) private readonly pools: StoragePoolsService) {}
 
-  /** No pools are `null` in the contract, not an empty list. */
+  /** Incus returns `null` instead of an empty list. */
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery): Promise<Reply> {
     const pools = filtered(await this.pools.list(caller), query.filter);

@@ -41,10 +41,10 @@ import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 
-/** What a pool is called while it cannot be used on the member that answers. */
+/** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
 
-/** What the ETag of a pool covers, in the contract's order. */
+/** What the ETag of a pool covers, in Incus' order. */
 export const storagePoolEtag = (pool: Pick<StoragePool, 'name' | 'driver' | 'description' | 'config'>): unknown => [
   pool.name,
   pool.driver,
@@ -74,7 +74,7 @@ export class StoragePoolsService {
     });
   }
 
-  /** @param target Whose part of it is meant; empty: the pool as a whole. */
+  /** @param target The member whose configuration is shown. Empty: the cluster-wide one. */
   async get(caller: Caller, name: string, target = ''): Promise<StoragePool> {
     return this.store.read((view) => {
       if (findProject(view, caller.project) === undefined) throw notFound('Failed getting project: Project not found');
@@ -99,7 +99,7 @@ export class StoragePoolsService {
     return { space, inodes };
   }
 
-  /** One member's share of a pool, or a whole pool: on this server, or on all members. */
+  /** Defines a pool on one member, or creates it on this server or on all members. */
   async create(caller: Caller, post: StoragePoolsPost, target = ''): Promise<void> {
     requireName(storagePoolNameError, post.name);
     if (post.driver === '') throw invalid('No driver provided');
@@ -198,7 +198,7 @@ export class StoragePoolsService {
     });
   }
 
-  /** Whoever changes the one part of a pool in a cluster, shared keys or those of a member, keeps the other. @throws Fault `invalid` */
+  /** In a cluster, a change of the cluster-wide keys keeps the member-specific ones, and the reverse. @throws Fault `invalid` */
   private kept(current: StoragePoolRecord, asked: StoragePoolPut, target: string): StoragePoolPut {
     const { isClustered } = this.thisMember;
     if (!isClustered) return asked;
@@ -218,7 +218,7 @@ export class StoragePoolsService {
     }
   }
 
-  /** A pool as the contract shows it to a caller: configurations may hold secrets, so restricted ones get none. */
+  /** Configurations may hold secrets, so restricted callers get none. */
   private render(caller: Caller, view: View, pool: StoragePoolRecord, target = ''): StoragePool {
     const isWhole = this.thisMember.isClustered && target === '';
     const local = this.thisMember.isClustered ? (pool.localStatus ?? 'Unknown') : pool.status;
@@ -250,7 +250,7 @@ function checkPoolChange(driver: StorageDriverDefinition, before: ConfigMap, aft
   if (size !== (before['size'] ?? '') && parseByteSize(size) < parseByteSize(before['size'] ?? '')) throw invalid('Pool cannot be shrunk');
 }
 
-/** Pools belong to the server; the contract announces them in the default project. */
+/** Pools belong to the server; Incus announces them in the default project. */
 const poolEvent = (caller: Caller, action: string, name: string, context: Readonly<Record<string, string>> = {}) => ({
   ...lifecycleEvent(caller, { action, path: ['storage-pools', name], context }),
   project: DEFAULT_PROJECT,

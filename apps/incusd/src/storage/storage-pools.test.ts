@@ -42,7 +42,7 @@ describe('a new pool', () => {
     });
   });
 
-  test('leaves nothing behind when the disk refuses', async () => {
+  test('leaves nothing behind when the mount fails', async () => {
     slice.pools.failNext('mountPool', new Fault('internal', 'no such luck'));
     const answer = await slice.ask('POST', '/1.0/storage-pools', { name: 'one', driver: 'dir' });
     expect([answer.status, answer.error]).toEqual([500, 'no such luck']);
@@ -64,7 +64,7 @@ describe('a new pool', () => {
     expect([answer.status, answer.error]).toEqual([status, error]);
   });
 
-  test('takes a name only once, also when two ask at the same time', async () => {
+  test('is created only once when two requests use the same name at the same time', async () => {
     const answers = await Promise.all([1, 2].map(() => slice.ask('POST', '/1.0/storage-pools', { name: 'one', driver: 'dir' })));
     expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([201, 409]));
     expect((await slice.ask('POST', '/1.0/storage-pools', { name: 'one', driver: 'dir' })).error).toBe(
@@ -73,7 +73,7 @@ describe('a new pool', () => {
   });
 });
 
-test('no pools are null, as in the contract', async () => {
+test('a server without pools lists null, as Incus does', async () => {
   expect(await slice.ok('GET', '/1.0/storage-pools')).toBeNull();
   await create('one');
   expect(await slice.ok('GET', '/1.0/storage-pools')).toEqual(['/1.0/storage-pools/one']);
@@ -85,7 +85,7 @@ test.each([
   ['one', 'Failed getting project: Project not found'],
   ['one/buckets', 'Failed to load project "nosuch": Project not found'],
   ['one/buckets?recursion=1', 'Failed to load project "nosuch": Project not found'],
-])('a project that does not exist is told: %s', async (path, error) => {
+])('an unknown project is reported: %s', async (path, error) => {
   await create('one');
   const answer = await slice.ask('GET', `/1.0/storage-pools/${path}${path.includes('?') ? '&' : '?'}project=nosuch`);
   expect([answer.status, answer.error]).toEqual([404, error]);
@@ -102,13 +102,13 @@ describe('changing a pool', () => {
     expect(await get('one')).toMatchObject({ config: { source: folder('one') }, description: 'x' });
   });
 
-  test('does not make it one that members share', async () => {
+  test('cannot turn it into a shared pool', async () => {
     await create('one');
     const { status, error } = await slice.ask('PATCH', '/1.0/storage-pools/one', { config: { 'dir.shared': 'true' } });
     expect([status, error]).toEqual([400, 'dir.shared cannot be changed after the creation of a pool']);
   });
 
-  test('is refused when somebody else was faster', async () => {
+  test('is refused when the ETag is stale', async () => {
     await create('one');
     const { headers } = await slice.ask('GET', '/1.0/storage-pools/one');
     await slice.ok('PATCH', '/1.0/storage-pools/one', { description: 'first' });
@@ -118,7 +118,7 @@ describe('changing a pool', () => {
 });
 
 describe('removing a pool', () => {
-  test('takes directory and row, but not while something is in it', async () => {
+  test('removes its directory and row, but not while it holds volumes', async () => {
     await create('one');
     await slice.ok('POST', '/1.0/storage-pools/one/volumes', { name: 'v', type: 'custom' });
     expect((await get('one')).used_by).toEqual(['/1.0/storage-pools/one/volumes/custom/v']);
@@ -152,7 +152,7 @@ describe('a start of the daemon', () => {
     slice = await DaemonSlice.start(slice.dir);
   };
 
-  test('removes what a crash left of a pool that never was, and nothing that holds data', async () => {
+  test('removes the empty directory of a pool without a row, and keeps any that holds data', async () => {
     await create('kept');
     await restart(() => {
       mkdirSync(join(folder('halfmade'), 'containers'), { recursive: true });
@@ -164,7 +164,7 @@ describe('a start of the daemon', () => {
     expect((await get('kept')).status).toBe('Created');
   });
 
-  test('removes a pool whose making a crash interrupted, and keeps one that was finished', async () => {
+  test('removes a pool whose creation a crash interrupted, and keeps one that was finished', async () => {
     await create('kept');
     expect(slice.local.volumeIntents()).toEqual([]);
     for (const name of ['kept', 'never']) {
@@ -176,7 +176,7 @@ describe('a start of the daemon', () => {
     expect([existsSync(folder('kept')), existsSync(folder('never')), slice.local.volumeIntents()]).toEqual([true, false, []]);
   });
 
-  test('goes on without a pool that cannot be mounted', async () => {
+  test('continues without a pool that cannot be mounted', async () => {
     await create('one');
     await create('two');
     await slice.stop();

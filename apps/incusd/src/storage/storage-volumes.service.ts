@@ -47,7 +47,7 @@ import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
 import { AttachedDisks } from './attached-disks.port.js';
 import { reconcileVolumeSize } from './disk-size-setting.js';
 
-/** What the ETag of a volume covers, in the contract's order. */
+/** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
   volume.name,
   volume.type,
@@ -109,7 +109,7 @@ export class StorageVolumesService {
     return { usage: { used, total: await this.store.read((view) => rootSizeBytes(view, volume)) } };
   }
 
-  /** An empty one. Those with a content come from copies, uploads and other servers. */
+  /** Creates an empty volume. Copies, imports and migrations have their own services. */
   async create(caller: Caller, pool: string, post: StorageVolumesPost): Promise<void> {
     const contentType = requestedContent(post);
     if (contentType === 'iso') throw new Fault('internal', 'Size cannot be zero');
@@ -235,7 +235,7 @@ export class StorageVolumesService {
       : isThere;
   }
 
-  /** Which volumes of all projects are the caller's to see. */
+  /** Which volumes of all projects the caller may see. */
   private seenBy(caller: Caller, view: View): (volume: StorageVolumeRecord) => boolean {
     const { projects } = authorizerOf(caller);
     if (projects === undefined && caller.scriptlet === undefined) return () => true;
@@ -282,7 +282,7 @@ export class StorageVolumesService {
   }
 
   private render(caller: Caller, view: View, volume: StorageVolumeRecord): StorageVolume {
-    // The daemon itself is a user that the contract does not show.
+    // The daemon itself is a user that Incus does not show.
     const users = this.users(view, volume).filter((user) => user.path.length > 0 && seesPath(caller, user.project, user.path));
     return {
       config: volume.config,
@@ -298,7 +298,7 @@ export class StorageVolumesService {
   }
 }
 
-/** What the root disk of a volume's instance may hold, in bytes; the contract tells it of no other volumes. */
+/** The `size` of the instance's root disk in bytes. Incus reports no total for other volumes. */
 function rootSizeBytes(view: View, { type, project, name }: StorageVolumeRecord): number {
   if (type !== 'container' && type !== 'virtual-machine') return 0;
   const devices = Object.values(findInstance(view, project, name)?.expandedDevices ?? {});
@@ -306,10 +306,10 @@ function rootSizeBytes(view: View, { type, project, name }: StorageVolumeRecord)
   return sizeOf(root ?? {}) ?? 0;
 }
 
-/** In the contract's order among volumes. */
+/** In Incus' order among volumes. */
 const byName = (a: { readonly name: string }, b: { readonly name: string }): number => (a.name < b.name ? -1 : 1);
 
-/** The contract says more about a volume that is not there when asked for its state. */
+/** Incus has a longer message for a missing volume when its state is requested. */
 function explainMissing(view: View, caller: Caller, named: NamedVolume, cause: unknown): unknown {
   if (!(cause instanceof Fault) || cause.kind !== 'not-found' || findProject(view, caller.project) === undefined) return cause;
   if (cause.message !== 'Storage pool volume not found') return cause;

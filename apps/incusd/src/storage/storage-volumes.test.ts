@@ -24,7 +24,7 @@ const get = async (name: string, query = ''): Promise<StorageVolume> => slice.ok
 const onDisk = (name: string): boolean => existsSync(join(slice.dir, 'storage-pools', 'pool', 'custom', name));
 
 describe('a new volume', () => {
-  test('lies under its project and takes what the pool presets', async () => {
+  test('is stored under its project and takes the presets of the pool', async () => {
     const answer = await slice.ask('POST', BASE, { name: 'v1', type: 'custom', description: 'd', config: { 'user.a': 'b' } });
     expect([answer.status, answer.metadata]).toEqual([200, {}]);
     expect(await get('v1')).toMatchObject({
@@ -73,7 +73,7 @@ describe('a new volume', () => {
     await slice.ok('DELETE', `${BASE}/custom/broken`);
   });
 
-  test('out of an upload needs a name', async () => {
+  test('from an upload needs a name', async () => {
     const iso = await slice.ask(
       'POST',
       `${BASE}/custom`,
@@ -137,7 +137,7 @@ test('changes are checked and announced', async () => {
   expect(slice.actions()).toContain('storage-volume-updated /1.0/storage-pools/pool/volumes/custom/default_changing');
 });
 
-test('volumes that cannot be found say what was looked for', async () => {
+test('the error for a missing volume names it', async () => {
   expect((await slice.ask('GET', `${BASE}/custom/nothing`)).error).toBe('Storage pool volume not found');
   expect((await slice.ask('GET', `${BASE}/odd/nothing`)).error).toBe('Invalid storage volume type name');
   expect((await slice.ask('GET', '/1.0/storage-pools/nowhere/volumes')).error).toBe('Storage pool not found');

@@ -13,7 +13,7 @@ export class UnpackedImagesService implements UnpackedImages {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
   ) {}
 
-  /** Pools that are unavailable keep theirs: it goes with the pool, or when the image would be unpacked there again. */
+  /** An unavailable pool keeps its copy until the pool is deleted or the image is unpacked there again. */
   async remove(fingerprint: string): Promise<void> {
     for (const name of this.mounts.names) {
       if (!this.mounts.isUsable(name)) continue;

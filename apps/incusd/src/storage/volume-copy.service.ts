@@ -120,7 +120,7 @@ export class VolumeCopyService {
     };
   }
 
-  /** As every creation: the directories first, the rows last, a note in between. Must be called inside both volumes' turns. */
+  /** Creates the directories first and the rows last, under an intent. Call it inside the turns of both volumes. */
   private async carryOut(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { target } = plan;
     await this.store.read((view) => checkFree(view, target));
@@ -271,7 +271,7 @@ export class VolumeCopyService {
     undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot: name }));
   }
 
-  /** It may have been changed or renamed while others had their turn. */
+  /** The volume may have been changed or renamed while this request waited for its turn. */
   private async current({ volume, snapshot }: Source): Promise<Source> {
     return this.store.read((view) => {
       const found = getStorageVolume(view, volume);

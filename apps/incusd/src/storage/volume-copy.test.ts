@@ -112,7 +112,7 @@ describe('a copy', () => {
 describe('a refresh', () => {
   const refresh = (source: object = {}): Promise<string> => copy('other', 'w', { refresh: true, ...source });
 
-  test('makes the target what the source is', async () => {
+  test('makes the target equal to the source', async () => {
     expect(await refresh()).toBe('');
     write('third');
     expect(await slice.outcome(await slice.ask('DELETE', `${base('pool')}/v/snapshots/s0`))).toBe('');
@@ -167,7 +167,7 @@ describe('a move', () => {
     expect(existsSync(join(slice.dir, 'backups', 'custom', pool, `${project}_${name}`, 'b'))).toBe(true);
   });
 
-  test('is followed by who uses the volume', async () => {
+  test('updates the devices that use the volume', async () => {
     const instance = { name: 'c', source: { type: 'none' }, devices: { d: { type: 'disk', pool: 'pool', source: 'v', path: '/d' } } };
     expect(await post('/1.0/instances', instance)).toBe('');
     expect(await move({ pool: 'other', name: 'n' })).toBe('');
@@ -207,7 +207,7 @@ describe('a move', () => {
     expect([onDisk('pool'), await known('other'), slice.local.volumeIntents()]).toEqual([[], ['v', 'v/s0'], []]);
   });
 
-  test.each([true, false])('that a crash interrupted goes back or on: renamed on disk %p', async (wasRenamed) => {
+  test.each([true, false])('that a crash interrupted is undone or finished: renamed on disk %p', async (wasRenamed) => {
     const value = JSON.stringify({ pool: 'pool', project: 'p', name: 'v', contentType: 'filesystem' });
     slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'rename', value });
     await slice.stop();
@@ -221,7 +221,7 @@ describe('a disk', () => {
   const create = (config: object): Promise<string> => post(base('pool'), { name: 'disk', content_type: 'block', config });
   const size = (): number => statSync(place('pool', 'custom', 'default_disk', 'root.img')).size;
 
-  test('is a file as large as it should be, and grows only', async () => {
+  test('is a file of the configured size, and can only grow', async () => {
     expect(await create({ size: '1MiB' })).toBe('');
     expect(size()).toBe(1024 ** 2);
     await slice.ok('PATCH', `${base('pool')}/disk`, { config: { size: '2MiB' } });
@@ -238,7 +238,7 @@ describe('a disk', () => {
     expect(await create(config)).toBe(error);
   });
 
-  test('is not for containers', async () => {
+  test('cannot be attached to a container', async () => {
     expect(await create({ size: '1MiB' })).toBe('');
     const devices = { d: { type: 'disk', pool: 'pool', source: 'disk', path: '/d' } };
     expect(await post('/1.0/instances', { name: 'c', source: { type: 'none' }, devices })).toContain(
@@ -246,7 +246,7 @@ describe('a disk', () => {
     );
   });
 
-  test('whose making fails leaves nothing', async () => {
+  test('leaves nothing behind when its creation fails', async () => {
     mkdirSync(place('pool', 'custom', 'default_disk'));
     expect(await create({ size: '1MiB' })).toContain('already exists');
     expect(await known('pool')).toEqual(['v', 'v/s0']);

@@ -40,7 +40,7 @@ interface Plan {
   readonly to: OwnVolume;
 }
 
-/** Custom volumes get another name, another project, another pool; their snapshots, backups and users follow. */
+/** Renames custom volumes, and moves them to a different project or pool. Their snapshots, backups and users follow. */
 @Injectable()
 export class VolumeMoveService {
   constructor(
@@ -135,7 +135,7 @@ export class VolumeMoveService {
     });
   }
 
-  /** The copy becomes the volume in one transaction; what is left of the former one goes then, or at the next start. */
+  /** The copy becomes the volume in one transaction. The source is removed afterwards, or at the next start. */
   private async moveToPool(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { from, to } = plan;
     await this.foreign.check(from, { action: 'move' });

@@ -23,13 +23,13 @@ export interface NamedVolume {
 type Owned = Pick<VolumeKey, 'project' | 'type' | 'name'>;
 type OnDisk = Owned & { readonly contentType?: VolumeContentType };
 
-/** Told apart on disk from other custom volumes by this. */
+/** The suffix that distinguishes ISO volumes on disk. */
 const ISO_SUFFIX = '.iso';
 
 /** Name on disk of a custom volume: always with its project. */
 export const customDiskName = (project: string, name: string): string => `${project}_${name}`;
 
-/** What the contract calls a volume in events; on disk its content may add to that. */
+/** What Incus calls a volume in events; on disk its content may add to that. */
 export const diskName = (volume: Owned): string => {
   if (volume.type === 'custom') return customDiskName(volume.project, volume.name);
   if (volume.type === 'image' || volume.project === DEFAULT_PROJECT) return volume.name;
@@ -51,7 +51,7 @@ export const specOf = (volume: OnDisk & { readonly config: ConfigMap }): VolumeS
   config: (volume.contentType ?? 'filesystem') === 'filesystem' ? volume.config : { ...volume.config, size: '' },
 });
 
-/** The owner of what lies in a pool. Undefined for names that no volume has. */
+/** The project and name that a name on disk stands for. Undefined if no volume can have it. */
 export function ownerOf(ref: VolumeRef, isDisk: boolean): Required<Pick<OnDisk, 'project' | 'name' | 'contentType'>> | undefined {
   const underscore = ref.diskName.indexOf('_');
   if (ref.type !== 'custom') {

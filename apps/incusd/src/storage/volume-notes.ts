@@ -17,29 +17,29 @@ export interface NotedRename {
 export class VolumeNotes {
   constructor(@Inject(IntentLog) private readonly intents: IntentLog) {}
 
-  /** Around the making of a volume: the row comes last. */
+  /** Wraps the creation of a volume. The row is inserted last. */
   creation(volume: OwnVolume, work: (undo: Undo) => Promise<void>): Promise<void> {
     return this.intents.run(intentOf(volume), { value: volume.contentType }, work);
   }
 
-  /** Around the removing of a volume: the row goes first. What fails after that is for the next start, so the note stays. */
+  /** Wraps the removal of a volume. The row is deleted first; after a later failure the intent stays for the next start. */
   removal(volume: OwnVolume, work: () => Promise<void>): Promise<void> {
     return this.intents.run(intentOf(volume), { value: volume.contentType }, nothing, work);
   }
 
-  /** Around everything that gives a volume another name, owner or pool. */
+  /** Wraps a change of a volume's name, project or pool. */
   rename({ from, to }: NotedRename, work: (undo: Undo) => Promise<void>): Promise<void> {
     const { pool, project, name } = to;
     const value = JSON.stringify({ pool, project, name, contentType: from.contentType });
     return this.intents.run(intentOf(from), { kind: 'rename', value }, work);
   }
 
-  /** Around the replacing of a volume's content. */
+  /** Wraps a restore or refresh. */
   restore(volume: OwnVolume, work: (undo: Undo) => Promise<void>): Promise<void> {
     return this.intents.run(intentOf(volume), { kind: 'restore' }, work);
   }
 
-  /** Around the making of a snapshot: see `VolumeRecovery`. */
+  /** Wraps the creation of a snapshot: see `VolumeRecovery`. */
   snapshot(volume: OwnVolume, snapshot: string, work: (undo: Undo) => Promise<void>): Promise<void> {
     return this.intents.run(intentOf(volume), { snapshot }, work);
   }

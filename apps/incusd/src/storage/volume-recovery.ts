@@ -48,7 +48,7 @@ export class VolumeRecovery {
     if (noted.kind === 'rename') return this.finishRename(notedRename(noted));
     const volume = notedVolume(noted);
     const { driver, spec } = this.mounts.usable(volume.pool);
-    // Opening the pool put the former content back where the new one had not its name yet.
+    // If the new content had not been moved into place, opening the pool has restored the former one.
     if (noted.kind === 'restore') return driver.volumes.finishRestore(spec, refOf(volume));
     if (this.row(volume) !== undefined) return;
     await this.backups.removeAll(volumePlace(volume));
@@ -79,5 +79,5 @@ export class VolumeRecovery {
   }
 }
 
-/** Renamed volumes first: what belongs to them must not go with what they were called. Snapshots last: they need their volume. */
+/** Renames come first, so that a volume is not removed under its old name. Snapshots come last, because they need their volume. */
 const rank = ({ kind, snapshot }: NotedIntent): number => (snapshot !== '' ? 2 : kind === 'rename' ? 0 : 1);

@@ -9,8 +9,8 @@ type Turn = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>;
 const keyOf = ({ pool, project, type, name }: Turn): string => [pool, project, type, name].join('/');
 
 /**
- * What changes a custom volume or its snapshots happens one after the other: a snapshot of a volume being restored is none.
- * What a failure left unfinished is settled by the next turn, so that names are free and content is whole without a restart.
+ * Serializes the changes of a custom volume and its snapshots, so that no snapshot is taken during a restore.
+ * Each turn first completes what an earlier failure left unfinished, so that no restart is needed.
  */
 @Injectable()
 export class VolumeTurns {
@@ -40,7 +40,7 @@ export class VolumeTurns {
     await this.nbdLocks.get(keyOf(volume))?.requireReleased();
   }
 
-  /** Always in the same order, so that nobody waits for who waits for them. */
+  /** Always locks in the same order, to avoid a deadlock. */
   runBoth<T>(one: Turn, other: Turn, work: () => Promise<T>): Promise<T> {
     if (keyOf(one) === keyOf(other)) return this.run(one, work);
     const [first, second] = keyOf(one) < keyOf(other) ? [one, other] : [other, one];

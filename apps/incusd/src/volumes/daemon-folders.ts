@@ -4,24 +4,24 @@ import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Settings } from '../config/settings.js';
 
-/** What the daemon keeps in a folder of its own, or on a custom volume where it is told to. */
+/** Directories of the daemon that can be moved onto a custom volume. */
 export type DaemonFolder = 'backups' | 'images';
 
-/** Who moves a folder waits this long for those who use it, in milliseconds; then it is told to come again. */
+/** How long a move waits for the directory's users before it fails, in milliseconds. */
 const IDLE_WAIT_MS = 10_000;
 
 interface Door {
   users: number;
-  /** Settles when the folder may be entered again; undefined while it may. */
+  /** Settles when the directory may be entered again; undefined while it may. */
   closed: Promise<void> | undefined;
   whenIdle: (() => void) | undefined;
 }
 
 /**
- * The daemon's own folders while their content may move to another place.
+ * The daemon's own directories while their content may move to another place.
  *
- * 1. Nobody reads or writes in a folder while it moves: whoever does so holds {@link use}.
- * 2. A user may use the folder again further down in its work.
+ * 1. A directory is not accessed while it moves: every reader and writer holds {@link use}.
+ * 2. Calls of {@link use} may be nested.
  */
 @Injectable()
 export class DaemonFolders {
@@ -33,7 +33,7 @@ export class DaemonFolders {
 
   constructor(@Settings private readonly settings: Settings) {}
 
-  /** The folder, or the link that stands in for it. */
+  /** The directory, or the link that stands in for it. */
   path(folder: DaemonFolder): string {
     return join(this.settings.paths.dir, folder);
   }
@@ -52,7 +52,7 @@ export class DaemonFolders {
     }
   }
 
-  /** Runs `work` while nobody uses the folder. @throws Fault `unavailable` when somebody does not let go of it. */
+  /** Runs `work` while the directory is unused. @throws Fault `unavailable` when a user does not finish in time */
   async closed<T>(folder: DaemonFolder, work: () => Promise<T>): Promise<T> {
     const door = this.doors[folder];
     while (door.closed !== undefined) await door.closed;

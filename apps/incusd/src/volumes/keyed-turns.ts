@@ -1,4 +1,4 @@
-/** Lets one at a time through per key; the next waits its turn. */
+/** Runs the work for each key one after the other. */
 export class KeyedTurns {
   private readonly last = new Map<string, Promise<unknown>>();
 

@@ -4,7 +4,7 @@ import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 
 type Judged = Parameters<StorageDriver['volumes']['validate']>;
 
-/** The part of a volume's configuration that a pool knows. The rest may come from a pool of another kind. */
+/** The keys that a driver accepts for a volume. The others may come from a different driver. */
 export function knownConfig(
   driver: Pick<StorageDriver, 'volumes'>,
   volume: { readonly type: Judged[0]; readonly name: string; readonly contentType?: Judged[3] },

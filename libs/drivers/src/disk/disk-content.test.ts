@@ -20,7 +20,7 @@ function expectSparseCopy(volume: string): void {
   expect(statSync(join(volume, DISK_FILE)).blocks * 512).toBeLessThan(4 * MIB);
 }
 
-test('zeros take no room, however large the pieces are in which they arrive', async () => {
+test('zeros take no space, whatever the size of their chunks', async () => {
   const volume = mkdtempSync(join(base, 'volume-'));
   await fillDisk(fileDisk(volume), inOrder(Readable.from([CONTENT])));
   expectSparseCopy(volume);

@@ -4,7 +4,7 @@ import { dataRanges } from '../host/data-ranges.js';
 import { bytesOfDisk, type VolumeDisk } from './disk-file.js';
 import { SparseWriter } from './sparse-writer.js';
 
-/** What is on disks, piece by piece. What is empty is neither sent nor written, so that it takes no room. */
+/** Reads and writes disks in chunks. Zeros are neither sent nor written, so that they take no space. */
 
 export interface Piece {
   readonly at: number;
@@ -13,7 +13,7 @@ export interface Piece {
 
 const READ_BYTES = 1024 * 1024;
 const NOTHING = Buffer.alloc(READ_BYTES);
-/** Where nobody knows how large a disk will be, it is made so large, and grows to twice its size as often as needed. */
+/** The initial size of a disk whose final size is unknown. It doubles as often as needed. */
 const FIRST_BYTES = 64 * 1024 ** 2;
 
 /** @param chunk At most {@link READ_BYTES}. */
@@ -51,7 +51,7 @@ interface FillOptions {
   readonly onProgress?: (bytes: number) => void;
 }
 
-/** Makes a disk anew of its pieces. It ends where the last of them does. */
+/** Recreates a disk from its chunks. It ends where the last chunk ends. */
 export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, options: FillOptions = {}): Promise<void> {
   const { bytesExpected = FIRST_BYTES, bytesMax = Number.MAX_SAFE_INTEGER, onProgress } = options;
   let room = bytesExpected;
@@ -68,7 +68,7 @@ export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, o
       size = Math.max(size, end);
       onProgress?.(size);
     }
-    // What was written to a full pool is lost unless somebody asks.
+    // A write to a full pool fails only when it is flushed.
     if (disk.file === undefined) await handle.datasync();
   } catch (error) {
     if (error instanceof Fault) throw error;
@@ -82,7 +82,7 @@ export async function fillDisk(disk: VolumeDisk, pieces: AsyncIterable<Piece>, o
   if (size !== room) await disk.cut(size);
 }
 
-/** Makes a disk of another one, a file or a device. */
+/** Copies a disk, which may be a file or a device. */
 export async function copyDisk(from: string, disk: VolumeDisk, signal?: AbortSignal): Promise<void> {
   const size = await bytesOfDisk(from);
   const pieces = async function* (): AsyncGenerator<Piece> {

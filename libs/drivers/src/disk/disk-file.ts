@@ -6,15 +6,15 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { bytesOf } from '../host/block-device.js';
 import { ifPresent } from '../host/if-present.js';
 
-/** Disks of volumes: of virtual machines, and of the content types `block` and `iso`. */
+/** Disks of volumes: of VMs, and of the content types `block` and `iso`. */
 
 /** Where a disk is a file, its name in the volume's directory. */
 export const DISK_FILE = 'root.img';
-/** Where disks are devices of the pool: its folder with a link to each, at the path of the volume. Only the daemon writes there. */
+/** Where disks are devices of the pool: its directory with a link to each, at the path of the volume. Only the daemon writes there. */
 export const DEVICES = '.disks';
 export const DEVICE_LINK = 'device';
 
-/** What a new disk holds when nobody says, in bytes: 10 GiB. */
+/** The default size of a new disk: 10 GiB. */
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 /** Disks are a whole number of these. */
 const STEP_BYTES = 8192;
@@ -25,11 +25,11 @@ export const ROUNDING_BYTES = 4 * 1024 ** 2;
 export interface VolumeDisk {
   /** Where it is a file. Undefined: a device of the pool. */
   readonly file: string | undefined;
-  /** Makes it where it is missing, or lets it grow. @returns what to write to. @throws Fault `invalid` for a smaller one */
+  /** Creates or grows the disk. @returns the path to write to @throws Fault `invalid` when it would shrink */
   fit(bytes: number): Promise<string>;
-  /** Makes it anew, and empty. @returns what to write to */
+  /** Replaces the disk by an empty one. @returns the path to write to */
   renew(bytes: number): Promise<string>;
-  /** Removes its end, where it was made before its size was known. */
+  /** Truncates a disk that was created before its size was known. */
   cut(bytes: number): Promise<void>;
 }
 
@@ -67,13 +67,13 @@ function linksFor(directory: string): string[] {
   return [below(3), below(2)];
 }
 
-/** What a disk holds, in bytes. */
+/** The size of a disk in bytes. */
 export async function bytesOfDisk(path: string): Promise<number> {
   const found = await stat(path);
   return found.isBlockDevice() ? bytesOf(path) : found.size;
 }
 
-/** What the disk in a volume's directory holds, in bytes. */
+/** The size of a volume's disk in bytes. */
 export async function diskBytesIn(directory: string): Promise<number> {
   try {
     return await bytesOfDisk(await requireDisk(directory));
@@ -91,7 +91,7 @@ export async function holdsDisk(directory: string): Promise<boolean> {
   }
 }
 
-/** A disk as a file in a volume's directory. It takes no room before something is written. */
+/** A disk as a file in a volume's directory. It takes no space before something is written. */
 export function fileDisk(directory: string): VolumeDisk {
   const file = join(directory, DISK_FILE);
   const resize = async (flags: number, bytes: number, isAllowed: (size: number) => boolean): Promise<string> => {

@@ -11,7 +11,7 @@ const CELLS_PER_PAGE = 32 * 1024;
 const ZEROS = Buffer.alloc(1024 * 1024);
 
 /**
- * Writes a disk, a file or a device, so that zeros take no room. Thin LVM and ZFS volumes allocate the zeros that are written to them,
+ * Writes a disk, a file or a device, so that zeros take no space. Thin LVM and ZFS volumes allocate the zeros that are written to them,
  * also by BLKZEROOUT, and a discard does not promise zeros. So the writer remembers where data is, and writes zeros only there.
  *
  * The disk must read as zeros, except where {@link noteData} says otherwise. Calls must not overlap.

@@ -17,11 +17,11 @@ import { addressOf, refOf, volumePlace } from '../volume-names.js';
 import { VolumeTurns } from '../volume-turns.js';
 import { describeVolume } from './volume-backup-render.js';
 
-/** How a custom volume that is no ISO image lies in a backup. */
+/** The layout of a custom volume in a backup, unless it is an ISO. */
 export const layoutOf = ({ contentType }: Pick<StorageVolumeRecord, 'contentType'>): BackupLayout =>
   contentType === 'block' ? CUSTOM_DISK_LAYOUT : CUSTOM_FILES_LAYOUT;
 
-/** What backups of custom volumes have of their own. */
+/** The parts of backups that are specific to custom volumes. */
 @Injectable()
 export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
   readonly event = 'storage-volume-backup';
@@ -71,7 +71,7 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
     return this.mounts.usable(pool).driver.backups !== undefined;
   }
 
-  /** Its snapshots must not come and go meanwhile. */
+  /** No snapshot may be created or deleted until this ends. */
   pack(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
     return this.turns.run(volume, () => this.packNow(volume, order));
   }

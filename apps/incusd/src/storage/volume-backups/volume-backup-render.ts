@@ -7,7 +7,7 @@ import type { View } from '@incus/db/store/store.js';
 import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { renderVolumeSnapshot } from '../volume-snapshots/volume-snapshot-render.js';
 
-/** A backup as the contract shows it, fields in its order. */
+/** A backup as Incus shows it, fields in its order. */
 export const renderVolumeBackup = (backup: BackupRecord): StorageVolumeBackup => ({
   name: backup.name,
   created_at: backup.createdAt,
@@ -16,7 +16,7 @@ export const renderVolumeBackup = (backup: BackupRecord): StorageVolumeBackup =>
   optimized_storage: backup.optimizedStorage,
 });
 
-/** All that it takes to make the volume anew from its files, as the contract writes it into backups. */
+/** The description from which an import recreates the volume, in the format of Incus. */
 export function describeVolume(view: View, volume: StorageVolumeRecord, withSnapshots: boolean): VolumeBackupConfig {
   const snapshots = withSnapshots ? listVolumeSnapshots(view, volume.id) : [];
   return {
@@ -25,7 +25,7 @@ export function describeVolume(view: View, volume: StorageVolumeRecord, withSnap
       description: volume.description,
       name: volume.name,
       type: volume.type,
-      // Who uses it is no part of it.
+      // A backup does not record the volume's users.
       used_by: [],
       location: volume.location,
       content_type: volume.contentType,

@@ -17,7 +17,7 @@ export class VolumeBackupsController {
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery, @VolumeOfPath volume: NamedVolume): Promise<Reply> {
     const backups = await this.backups.list(caller, volume);
     if (query.recursion > 0) return sync(backups);
-    // The contract's links say nothing of the project here.
+    // Incus omits the project from these links.
     return sync(
       backups.map(({ name }) => link(DEFAULT_PROJECT, 'storage-pools', volume.pool, 'volumes', 'custom', volume.name, 'backups', name)),
     );

@@ -59,7 +59,7 @@ export class VolumeBackupsService {
   async rename(caller: Caller, named: NamedVolume, name: string, post: StorageVolumeBackupPost): Promise<Operation> {
     requireName(backupNameError, post.name);
     const { volume } = await this.find(caller, named, name);
-    // The contract's own way to name it here.
+    // Incus' own way to name it here.
     return this.backups.rename(caller, this.kind, volume.id, name, post.name, shown(caller, named, `${volume.name}/${name}`));
   }
 

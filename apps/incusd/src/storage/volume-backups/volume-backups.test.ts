@@ -112,14 +112,14 @@ describe('a backup', () => {
     expect([await names(), files()]).toEqual([[], []]);
   });
 
-  test('whose time is over goes', async () => {
+  test('that has expired is deleted', async () => {
     expect(await backup({ expires_at: '2020-01-01T00:00:00Z' })).toBe('');
     expect(await backup({ name: 'kept' })).toBe('');
     await slice.get(BackupSweeper).expire(Date.now());
     expect([await names(), files()]).toEqual([['kept'], ['kept']]);
   });
 
-  test('without a file goes with all others like it, in one transaction', async () => {
+  test('without a file is deleted together with all others like it, in one transaction', async () => {
     for (const name of ['a', 'b', 'kept']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b']) rmSync(folder('custom', 'pool', 'default_v', name));
     const commits = await slice.commitsTo('storage_volumes_backups', () => slice.get(BackupSweeper).removeHalfMade());
@@ -134,7 +134,7 @@ describe('a backup', () => {
     expect(await names()).toEqual(['loop']);
   });
 
-  test('without a file goes at the next start', async () => {
+  test('without a file is deleted at the next start', async () => {
     expect(await backup({ name: 'b' })).toBe('');
     rmSync(folder('custom', 'pool', 'default_v', 'b'));
     await slice.stop();
@@ -172,7 +172,7 @@ describe('an import', () => {
     expect(readdirSync(place('custom-snapshots', 'default_w', 's'))).toEqual(['root.img']);
   });
 
-  test('of a disk to be read only is what was uploaded', async () => {
+  test('of an ISO keeps the uploaded bytes', async () => {
     expect(await upload(Buffer.alloc(8192, 1), { 'x-incus-type': 'iso', 'x-incus-name': 'i' })).toBe('');
     expect(((await slice.ok('GET', `${BASE}/i`)) as StorageVolume).content_type).toBe('iso');
     expect(readFileSync(place('custom', 'default_i.iso', 'root.img'))).toEqual(Buffer.alloc(8192, 1));

@@ -66,7 +66,7 @@ export class VolumeImportService {
     @Inject(Uploads) private readonly uploads: Uploads,
   ) {}
 
-  /** Receives the whole body and looks at what it says; unpacking is the operation's. An upload that breaks off leaves nothing. */
+  /** Receives the whole body and reads its index; the operation unpacks it. An interrupted upload leaves nothing behind. */
   async backupOrDisk(caller: Caller, pool: string, body: Readable, wantedName: string, isDisk: boolean): Promise<Operation> {
     this.mounts.usable(pool);
     return this.uploads.receive(caller, body, async (file) => {
@@ -84,7 +84,7 @@ export class VolumeImportService {
     });
   }
 
-  /** A disk that is only read: what is uploaded, as it is. */
+  /** Stores the upload unchanged as an ISO volume. */
   async iso(caller: Caller, pool: string, body: Readable, name: string): Promise<Operation> {
     if (name === '') throw invalid('Missing volume name');
     this.requireFree(caller, { pool, name });
@@ -223,7 +223,7 @@ export class VolumeImportService {
     await this.make(caller, plan, signal, (to) => unpackVolume(arrived, to, signal));
   }
 
-  /** As every creation: the directories first, the rows last, a note in between. */
+  /** Creates the directories first and the rows last, under an intent. */
   private async make(
     caller: Caller,
     { volume, snapshots }: Pick<Plan, 'volume' | 'snapshots'>,

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('files of a volume are written, read and removed as those of an instance, and told in events', async () => {
+test('files of a volume can be written, read and removed, with lifecycle events', async () => {
   const told: string[] = [];
   const tell = ({ metadata }: Event): unknown => told.push((metadata as EventLifecycle).action);
   slice.get<EventHub>(EventHubOf.token as never).subscribe({ types: new Set(['lifecycle']), project: 'default', deliver: tell });
@@ -26,7 +26,7 @@ test('files of a volume are written, read and removed as those of an instance, a
   expect(told).toEqual(['storage-volume-file-pushed', 'storage-volume-file-retrieved', 'storage-volume-file-deleted']);
 });
 
-test('snapshots are only read', async () => {
+test('snapshots are read-only', async () => {
   expect(await slice.ok('GET', files('v1%2Fs1', '/'))).toEqual([]);
   for (const method of ['POST', 'DELETE'] as const)
     expect(await slice.ask(method, files('v1%2Fs1', '/a'), Buffer.from(''))).toMatchObject({

@@ -13,7 +13,7 @@ import { DaemonVolumes } from '../daemon-storage-volumes.js';
 import { PoolMounts } from '../pool-mounts.js';
 import { refOf, requireCustom } from '../volume-names.js';
 
-/** Files in custom volumes, and to read only, in their snapshots: `volume/snapshot` in place of the volume's name. */
+/** File access to custom volumes. `volume/snapshot` as the name gives read-only access to a snapshot. */
 @Injectable()
 export class VolumeFiles implements FileTrees {
   constructor(
@@ -24,7 +24,7 @@ export class VolumeFiles implements FileTrees {
   ) {}
 
   async find(caller: Caller, { pool = '', type = '', volume: name = '' }: Readonly<Record<string, string>>): Promise<FileTree> {
-    // The trees of instances are reached by them, with their user ids.
+    // Root volumes are accessed through their instance, which maps the user IDs.
     requireCustom({ type });
     const { parent, snapshot } = splitSnapshotName(name);
     const volume = await this.store.read((view) => {

@@ -64,7 +64,7 @@ describe('a volume that comes from another server', () => {
     expect([got.config, Date.parse(got.created_at)]).toEqual([sent.config, Date.parse(sent.created_at)]);
   });
 
-  test('is pulled without them, or is one of them', async () => {
+  test('is pulled without its snapshots, or from one snapshot', async () => {
     expect(await pull({ source: { volume_only: true } }, undefined, { volume_only: true })).toEqual(['', '']);
     expect(await known('other')).toEqual(['w']);
     expect(await pull({ name: 'x' }, `${base('pool')}/v/snapshots/s0`)).toEqual(['', '']);
@@ -89,7 +89,7 @@ describe('a volume that comes from another server', () => {
     expect([await known('other'), note('other', 'custom/default_w')]).toEqual([['w', 'w/s1'], 'third']);
   });
 
-  test('is a disk, as large as it was whatever was asked for', async () => {
+  test('keeps the size of its disk, whatever size was requested', async () => {
     await slice.ok('POST', base('pool'), { name: 'disk', content_type: 'block', config: { size: '1000000' } });
     const wish = { content_type: 'block', config: { size: '5MiB' } };
     expect(await pull(wish, `${base('pool')}/disk`)).toEqual(['', '']);

@@ -57,7 +57,7 @@ interface Agreement {
   readonly index: MigrationIndex;
 }
 
-/** Of volumes the contract counts nanoseconds where it counts seconds of instances. */
+/** Incus sends times in nanoseconds for volumes, and in seconds for instances. */
 const NANOSECONDS = 1_000_000;
 
 /** The target of a migration of a custom volume from another server, ours or a stock one. */
@@ -142,7 +142,7 @@ export class VolumeSinkService {
     });
   }
 
-  /** A volume of that name gets files and snapshots; what it is otherwise it stays. */
+  /** A refresh replaces files and snapshots, and keeps the volume's configuration. */
   private async receiveAgain(
     { caller, post, target }: Take,
     peer: MigrationLink,
@@ -233,7 +233,7 @@ interface Take {
 
 const arriving = (offer: MigrationHeader): Arriving[] =>
   offeredSnapshots(offer).map(({ name, createdAtS }) => {
-    // So many nanoseconds are no exact number: what is left over is some hundred of them, in either direction.
+    // A double cannot hold these nanoseconds exactly: the error is a few hundred in either direction.
     const ms = Math.round(createdAtS / NANOSECONDS);
     const isTime = ms > 0 && ms < 8.64e15;
     return { name, createdAt: new Date(isTime ? ms : Date.now()).toISOString(), expiresAt: undefined };
@@ -243,7 +243,7 @@ const arriving = (offer: MigrationHeader): Arriving[] =>
 const largestDisk = ({ volumeSize = 0, snapshots }: MigrationHeader): number | undefined =>
   volumeSize > 0 ? Math.max(volumeSize, ...snapshots.map(({ config }) => parseByteSize(config['size'] ?? ''))) : undefined;
 
-/** A disk is as large as it was, whatever was asked for. */
+/** A disk keeps the source's size, whatever size was requested. */
 function sizedAs({ volumeSize = 0 }: MigrationHeader, config: ConfigMap, { contentType }: OwnVolume): ConfigMap {
   const isKnown = contentType === 'block' && volumeSize > 0;
   return isKnown && diskBytesOf(config) !== volumeSize ? { ...config, size: String(volumeSize) } : config;

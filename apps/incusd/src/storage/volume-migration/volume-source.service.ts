@@ -68,7 +68,7 @@ export class VolumeSourceService {
       project: caller.project,
       resources,
       dialled: wish.target ? dialledOperation(wish.target) : undefined,
-      // Its snapshots must not come and go meanwhile.
+      // No snapshot may be created or deleted until this ends.
       send: (peer, running, signal) => this.turns.run(sent.volume, () => this.send(sent, wish, peer, running, signal)),
     });
   }
@@ -99,7 +99,7 @@ export class VolumeSourceService {
       snapshots: accepted.snapshots,
       refresh: accepted.refresh,
       volumeOnly: !withSnapshots,
-      // Whoever has it attached goes on using it.
+      // Instances that have the volume attached keep writing to it.
       allowInconsistent: true,
       signal,
       onProgress: progressOn(operation, volume.name),
@@ -117,7 +117,7 @@ export class VolumeSourceService {
     return { ...described, volume_snapshots: await Promise.all(snapshots) };
   }
 
-  /** It may have been changed or renamed while others had their turn. */
+  /** The volume may have been changed or renamed while this request waited for its turn. */
   private current({ volume, snapshot }: Sent): Sent {
     return this.store.readNow((view) => {
       const found = findVolumeById(view, volume.id);
@@ -132,7 +132,7 @@ export class VolumeSourceService {
 const pathOf = async ({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> =>
   'snapshot' in from ? driver.snapshots.activate(spec, from) : driver.volumes.path(spec, from);
 
-/** Of volumes the contract counts nanoseconds where it counts seconds of instances. */
+/** Incus sends times in nanoseconds for volumes, and in seconds for instances. */
 const NANOSECONDS = 1_000_000;
 
 const migrated = (snapshot: ReturnType<typeof describeVolume>['volume_snapshots'][number]): MigratedSnapshot => ({

@@ -23,7 +23,7 @@ import { refOf } from '../volume-names.js';
 import { VolumeTurns } from '../volume-turns.js';
 import { snapshotRef, volumeSnapshotEvent } from './volume-snapshot-render.js';
 
-/** What only snapshots of custom volumes have. */
+/** The parts of snapshots that are specific to custom volumes. */
 @Injectable()
 export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
   readonly texts = { take: 'Creating storage volume snapshot', expire: 'Cleaning up expired volume snapshots' };
@@ -59,7 +59,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     return this.turns.run(volume, () => work(this.store.readNow((view) => this.owner(view, volume.id))));
   }
 
-  /** The contract checks these names as it does names of pools; what no path may hold is refused besides. */
+  /** Incus checks these names like pool names. We also refuse names that are invalid in a path. */
   checkName({ contentType }: StorageVolumeRecord, name: string): void {
     if (name.includes('/')) throw invalid('Storage name cannot contain "/"');
     if (/\s/u.test(name)) throw invalid('Storage name cannot contain white space');
@@ -76,7 +76,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     return conflict('Snapshot by that name already exists');
   }
 
-  /** What the contract says inside of operations; requests themselves are answered with less. */
+  /** What Incus says inside of operations; requests themselves are answered with less. */
   missing({ name, project, type, pool }: StorageVolumeRecord, snapshot: string): Fault {
     const volume = `${quote(`${name}/${snapshot}`)} in project ${quote(project)} of type ${quote(type)}`;
     return notFound(`Storage volume ${volume} does not exist on pool ${quote(pool)}: Storage volume not found`);

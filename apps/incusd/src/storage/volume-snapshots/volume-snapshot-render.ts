@@ -18,7 +18,7 @@ export const renderVolumeSnapshot = (volume: StorageVolumeRecord, snapshot: Stor
   created_at: snapshot.createdAt,
 });
 
-/** In lists the contract shows snapshots a little differently: with the volume's name, and without content type. */
+/** In lists Incus shows snapshots a little differently: with the volume's name, and without content type. */
 export const renderListedSnapshot = (volume: StorageVolumeRecord, snapshot: StorageVolumeSnapshotRecord): StorageVolumeSnapshot => ({
   description: snapshot.description,
   expires_at: snapshot.expiresAt ?? null,
@@ -48,7 +48,7 @@ export const snapshotRef = (volume: Pick<VolumeKey, 'project' | 'type' | 'name'>
   snapshot,
 });
 
-/** The contract names volumes in events as they are called on disk. */
+/** Events use the volume's name on disk, as in Incus. */
 export function volumeSnapshotEvent(
   caller: Caller | undefined,
   action: string,

@@ -29,7 +29,7 @@ export class VolumeSnapshotsController {
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery, @VolumeOfPath volume: NamedVolume): Promise<Reply> {
     const snapshots = await this.snapshots.list(caller, volume);
     if (query.recursion > 0) return sync(snapshots);
-    // The contract's links say nothing of the project here.
+    // Incus omits the project from these links.
     return sync(
       snapshots.map((snapshot) =>
         link(

@@ -118,7 +118,7 @@ export class VolumeSnapshotsService {
     await this.store.transaction(async (tx) => {
       const { volume, snapshot } = this.find(caller, tx, named, name);
       const put = change(snapshot);
-      // When a snapshot of an instance expires is said by the instance.
+      // The expiry of a root volume's snapshot is that of the instance snapshot.
       const expiresAt = volume.type === 'custom' ? expiryOf(put.expires_at) : snapshot.expiresAt;
       await updateVolumeSnapshot(tx, snapshot.id, { description: put.description, expiresAt });
       // Unlike the other events about snapshots this one has the volume's name as the user knows it.

@@ -32,7 +32,7 @@ const onDisk = (volume: string): string[] => {
 };
 
 describe('a snapshot', () => {
-  test('is a copy with the configuration and expiry of its volume, counted up when it has no name', async () => {
+  test('copies the configuration and expiry of its volume, and gets a numbered name if none is given', async () => {
     await create('v1', { 'snapshots.expiry': '1d', 'user.a': 'b' });
     expect(await take('v1')).toBe('');
     expect(await take('v1', { name: 'own', expires_at: '2100-01-01T10:00:00-05:00' })).toBe('');
@@ -91,7 +91,7 @@ describe('a snapshot', () => {
     expect((await slice.ask('DELETE', `${snapshotsOf('v2')}/b`)).status).toBe(404);
   });
 
-  test('goes with its volume, to another name and away', async () => {
+  test('is renamed and deleted with its volume', async () => {
     await create('v3');
     await take('v3');
     await slice.ok('POST', `${BASE}/v3`, { name: 'v4' });

@@ -8,7 +8,7 @@ import { KeyedTurns } from '../keyed-turns.js';
 import type { OwnerKey } from '../owner-key.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 
-/** Of backups on their way in or out, as in Incus. */
+/** Prefix of temporary files for imports and exports, as in Incus. */
 const WORKING_PREFIX = 'incus_backup_';
 
 /** Directory with the backups of one owner, below INCUS_DIR/backups. */
@@ -23,7 +23,7 @@ export const customPlace = (pool: string, key: string): BackupPlace => `custom/$
  * The files of backups: INCUS_DIR/backups/PLACE/BACKUP.
  *
  * 1. A file under its final name is complete: it gets there by a rename within the same file system.
- * 2. A folder is there as long as it holds anything.
+ * 2. A directory is there as long as it holds anything.
  */
 @Injectable()
 export class BackupFiles {
@@ -45,12 +45,12 @@ export class BackupFiles {
     return join(this.folder(place), backup);
   }
 
-  /** A file that does not exist yet, of a name that the next start clears away. */
+  /** A path for a temporary file, which the next start removes. */
   working(): string {
     return join(this.folders.path('backups'), `${WORKING_PREFIX}${randomBytes(8).toString('hex')}`);
   }
 
-  /** Gives a complete file its name, replacing one that nobody knows. Survives a power cut. */
+  /** Moves a complete file to its final name, replacing any orphan. Survives a power cut. */
   async place(file: string, place: BackupPlace, backup: string): Promise<void> {
     const target = this.path(place, backup);
     await sync(file);
@@ -73,13 +73,13 @@ export class BackupFiles {
     await removeIfEmpty(this.folder(place));
   }
 
-  /** All backups of one thing. Safe to repeat. */
+  /** Removes all backups of one owner. Safe to repeat. */
   async removeAll(place: BackupPlace): Promise<void> {
     if (lstatSync(this.folder(place), { throwIfNoEntry: false }) !== undefined)
       await rm(this.folder(place), { recursive: true, force: true });
   }
 
-  /** Their owner has another name. Safe to repeat, in either direction, and without any backups. */
+  /** Moves the backups of a renamed owner. Safe to repeat, in either direction, and without any backups. */
   async follow(from: BackupPlace, to: BackupPlace): Promise<void> {
     try {
       await lstat(this.folder(from));

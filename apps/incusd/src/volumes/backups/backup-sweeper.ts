@@ -37,7 +37,7 @@ export class BackupSweeper {
     @Log private readonly log: Log,
   ) {}
 
-  /** Before the instances are looked after: their notes tell of backups, too. */
+  /** Runs before the instances are recovered, because their intents also concern backups. */
   async start(kinds: readonly BackupKind[]): Promise<void> {
     this.kinds = kinds;
     try {
@@ -45,7 +45,7 @@ export class BackupSweeper {
       for (const kind of kinds) await kind.settle();
       await this.removeHalfMade();
     } catch (error) {
-      // They may lie on a volume whose pool is not there yet: nothing is known about any of them then.
+      // The backups may be on a volume whose pool is not mounted yet. Then a missing file proves nothing.
       this.log.error({ err: error }, 'could not run backup maintenance');
     }
     this.expireInBackground();
@@ -60,7 +60,7 @@ export class BackupSweeper {
     await this.running;
   }
 
-  /** Those whose time is over, one after the other; what fails does not keep the others. */
+  /** Deletes expired backups one by one. A failure does not stop the others. */
   async expire(nowMs: number): Promise<void> {
     const isExpired = ({ expiresAt }: BackupRecord): boolean => expiresAt !== undefined && Date.parse(expiresAt) <= nowMs;
     const expired = await this.store.read((view) => this.list(view, isExpired));
@@ -73,7 +73,7 @@ export class BackupSweeper {
     });
   }
 
-  /** Those that have no file, in one transaction: a start waits for it, and there may be hundreds. */
+  /** Deletes the rows of backups without a file in one transaction: the start waits for it, and there may be hundreds. */
   async removeHalfMade(): Promise<void> {
     const halfMade: Found[] = [];
     for (const found of await this.store.read((view) => this.list(view, () => true))) if (await this.hasNoFile(found)) halfMade.push(found);

@@ -113,7 +113,7 @@ export class Backups {
     signal: AbortSignal,
   ): Promise<void> {
     await Undo.run(async (undo) => {
-      // Pools without a format of their own make one that suits all.
+      // A driver without its own format writes a plain backup.
       const optimized = wanted.optimized && kind.isStreaming(this.store.readNow((view) => kind.owner(view, ownerId)));
       const backupId = await this.store.transaction((tx) =>
         kind.table.insert(tx, kind.owner(tx, ownerId).name, {
@@ -141,7 +141,7 @@ export class Backups {
   ): Promise<void> {
     const { name, ownerId, compression, optimized } = wanted;
     await Undo.run(async (undo) => {
-      // It may have been renamed while others had their turn.
+      // The backup may have been renamed while this request waited for its turn.
       const owner = this.store.readNow((view) => kind.owner(view, ownerId));
       const place = kind.place(owner);
       const target = this.files.working();

@@ -49,7 +49,7 @@ export class Uploads {
         },
       });
     } catch (error) {
-      // The client wants to finish its upload before it listens.
+      // The client reads the response only after it has sent the whole body.
       await chunks.return?.();
       body.resume();
       await discard();
@@ -69,7 +69,7 @@ export class Uploads {
   }
 }
 
-/** Says what was needed of an upload that does not fit. */
+/** For a full disk, adds the size of the upload to the error. */
 function noRoom(error: unknown): unknown {
   if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') return error;
   return new Fault('internal', `Failed to receive the upload: no room left for backups (${messageOf(error)})`, {}, { cause: error });

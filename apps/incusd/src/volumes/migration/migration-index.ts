@@ -5,7 +5,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 const config = z.record(z.string(), z.string()).nullish();
 const described = z.object({ description: z.string().optional(), config, content_type: z.string().optional() });
 
-/** What of the index of a migration is of use here: what the volume and its snapshots are. */
+/** The parts of a migration's index that we use: the volume and its snapshots. */
 const IndexSchema = z.object({
   config: z
     .object({

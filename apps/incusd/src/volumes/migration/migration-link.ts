@@ -13,7 +13,7 @@ import {
 import type { SecretSockets } from '../../operations/secret-sockets.js';
 import { WebSocketChannel } from './websocket-channel.js';
 
-/** The connections of a migration, by the contract's names. */
+/** The connections of a migration, by Incus' names. */
 export type LinkName = 'control' | 'fs' | typeof STATE_LINK;
 export const LINK_NAMES: readonly LinkName[] = ['control', 'fs'];
 /** Only in a live migration: it carries the memory. */
@@ -202,7 +202,7 @@ export class MigrationLink {
 export interface DialledOperation {
   readonly url: string;
   readonly secrets: Readonly<Partial<Record<LinkName, string>>>;
-  /** Fingerprint of the certificate that the other side shows. Undefined: an authority vouches for it. */
+  /** Fingerprint of the other side's certificate. Undefined: it must be signed by a CA. */
   readonly fingerprint: string | undefined;
 }
 
@@ -234,7 +234,7 @@ function fingerprintOf(pem: string): string {
 
 function dial({ url: operation, secrets, fingerprint: expected }: DialledOperation, name: LinkName): Promise<WebSocket> {
   const url = `${operation.replace(/^https:/, 'wss:')}/websocket?secret=${encodeURIComponent(secrets[name] ?? '')}`;
-  // A certificate that is named is compared; names and authorities mean nothing then.
+  // A pinned certificate is compared directly, so host names and CAs are ignored.
   const tls = { rejectUnauthorized: expected === undefined, minVersion: 'TLSv1.2' } as const;
   const socket = new WebSocket(url, { ...tls, handshakeTimeout: HANDSHAKE_MS, perMessageDeflate: false, maxPayload: 64 * 1024 * 1024 });
   return new Promise((resolve, reject) => {

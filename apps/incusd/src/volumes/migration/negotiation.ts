@@ -52,7 +52,7 @@ export async function offerVolume(peer: MigrationLink, { types, snapshots, index
   check?.(answer);
   const [type] = matchTypes(answer, types);
   const wanted = answer.refresh === true ? answer.snapshotNames : names;
-  if (wanted.some((name) => !names.includes(name))) throw notFound('The target asks for a snapshot that is not there');
+  if (wanted.some((name) => !names.includes(name))) throw notFound('The target requested an unknown snapshot');
   // The target's next message is the outcome. If it failed, nobody receives what is being sent.
   const outcome = peer.success();
   outcome.catch((error: unknown) => peer.fs.abort(error as Fault));

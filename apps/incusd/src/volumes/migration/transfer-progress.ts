@@ -1,10 +1,10 @@
 import { formatByteSize } from '@incus/api/values/units.js';
 import type { Operation } from '../../operations/operation.js';
 
-/** Clients redraw a line for every change: a few a second is what an eye can follow. */
+/** Clients redraw a line for every change, so a few each second are enough. */
 const PROGRESS_INTERVAL_MS = 250;
 
-/** Tells clients how far a transfer is, as the contract words it. */
+/** Tells clients how far a transfer is, as Incus words it. */
 export function progressOn(operation: Operation, name: string): (bytes: number) => void {
   let startedAtMs = Date.now();
   let announcedAtMs = startedAtMs;

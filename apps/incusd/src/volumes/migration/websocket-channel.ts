@@ -8,7 +8,7 @@ const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 const WORDS_BYTES_MAX = 4096;
 
 /**
- * A websocket as a channel, as the contract has it: binary messages are content, an empty text message is the mark at the end
+ * A websocket as a channel, as Incus has it: binary messages are content, an empty text message is the mark at the end
  * of a stream.
  */
 export class WebSocketChannel implements Channel {
@@ -55,7 +55,7 @@ export class WebSocketChannel implements Channel {
     });
   }
 
-  /** Politely: what was sent arrives. */
+  /** Closes after everything that was sent has been delivered. */
   close(): void {
     this.socket.resume();
     this.socket.close(1000);

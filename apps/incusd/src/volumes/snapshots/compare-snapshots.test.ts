@@ -16,7 +16,7 @@ const compare = (source: readonly Snapshot[], target: readonly Snapshot[], exclu
   return { missing: missing.map(({ name }) => name), extra: extra.map(({ name }) => name) };
 };
 
-test('what both have stays, by name and second; the rest comes or goes', () => {
+test('snapshots with the same name and time stay; the others are copied or deleted', () => {
   const source = [at('a', 1, '.25'), at('b', 2), at('c', 3)];
   const target = [at('a', 1, '.75'), at('b', 1), at('own', 2)];
   expect(compare(source, target, false)).toEqual({ missing: ['b', 'c'], extra: ['b', 'own'] });
@@ -25,7 +25,7 @@ test('what both have stays, by name and second; the rest comes or goes', () => {
   expect(compare([], target, false)).toEqual({ missing: [], extra: ['a', 'b', 'own'] });
 });
 
-test('older ones than the youngest in common are left out where that is wanted, but not one that is another', () => {
+test('snapshots older than the newest common one can be skipped, unless they differ on the two sides', () => {
   const source = [at('a', 1), at('b', 2), at('c', 3), at('d', 4)];
   expect(compare(source, [at('c', 3)], true)).toEqual({ missing: ['d'], extra: [] });
   expect(compare(source, [at('b', 1), at('c', 3)], true)).toEqual({ missing: ['b', 'd'], extra: ['b'] });

@@ -8,7 +8,7 @@ test.each([
   ['', [], 'snap0'],
   ['', ['snap0', 'snap1', 'other'], 'snap2'],
   ['', ['snap7'], 'snap8'],
-  // As the contract's scanner reads names: what follows the number does not matter.
+  // As Incus' scanner reads names: what follows the number does not matter.
   ['', ['snap3-before-upgrade'], 'snap4'],
   ['daily-%d-x', ['daily-4-x', 'daily-9-y'], 'daily-5-x'],
   ['fixed', [], 'fixed'],

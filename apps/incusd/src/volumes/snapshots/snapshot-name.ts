@@ -19,7 +19,7 @@ export function nextSnapshotName(pattern: string, taken: readonly string[], now:
   return taken.includes(text) ? numbered(`${text}-%d`, taken) : text;
 }
 
-/** As the contract scans names: what follows the counter's suffix is not looked at. */
+/** As Incus scans names: what follows the counter's suffix is not looked at. */
 function numbered(pattern: string, taken: readonly string[]): string {
   const [prefix = '', suffix = ''] = pattern.split('%d');
   const numbers = taken.flatMap((name) => {

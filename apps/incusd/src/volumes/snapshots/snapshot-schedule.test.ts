@@ -46,7 +46,7 @@ describe('aliases', () => {
     ['@monthly', 59, 2],
     ['@yearly', 31, 1],
     ['@Annually', 31, 1],
-  ])('%s comes round as often as it says', (alias, days, times) => {
+  ])('%s matches as often as its name says', (alias, days, times) => {
     for (const instance of [1, 500]) expect(count(alias, instance, days)).toBe(times);
   });
 
@@ -58,7 +58,7 @@ describe('aliases', () => {
   });
 });
 
-test('a start is a time of its own', () => {
+test('@startup matches only the start of an instance', () => {
   expect(isStartupScheduled('@daily, @Startup')).toBe(true);
   expect(isStartupScheduled('@daily')).toBe(false);
   expect(isStartupScheduled('')).toBe(false);

@@ -14,7 +14,7 @@ import { SnapshotScheduler } from './snapshot-scheduler.js';
 import { SnapshotSweeper } from './snapshot-sweeper.js';
 import { Snapshots } from './snapshots.js';
 
-/** A clock that stands still until it is told otherwise. */
+/** A clock that moves only when the test sets it. */
 class HandClock implements Clock {
   private wake: (() => void) | undefined;
   sleepingMs = 0;
@@ -112,7 +112,7 @@ test('a snapshot of this very minute counts when the daemon has just started', a
   expect(await count('due')).toBe(1);
 });
 
-test('minutes that passed meanwhile are made up for, once', async () => {
+test('schedules of missed minutes run once', async () => {
   await create('due', { 'snapshots.schedule': '32 12 * * *, 33 12 * * *', 'snapshots.schedule.stopped': 'true' });
   await scheduler.tick(kinds);
   clock.advance(5 * 60_000);
@@ -120,7 +120,7 @@ test('minutes that passed meanwhile are made up for, once', async () => {
   expect(await count('due')).toBe(1);
 });
 
-test('a clock set back by little repeats nothing, one set back by much goes on', async () => {
+test('a small backward clock jump repeats nothing, and schedules resume after a large one', async () => {
   await create('due', { 'snapshots.schedule': '* * * * *', 'snapshots.schedule.stopped': 'true' });
   await scheduler.tick(kinds);
   clock.advance(-2 * 60_000);
@@ -131,7 +131,7 @@ test('a clock set back by little repeats nothing, one set back by much goes on',
   expect(await count('due')).toBe(2);
 });
 
-test('one that cannot be taken does not keep the others waiting', async () => {
+test('a failed snapshot does not delay the others', async () => {
   const config = { 'snapshots.schedule': '* * * * *', 'snapshots.schedule.stopped': 'true' };
   await create('a-bad', { ...config, 'snapshots.pattern': '%d%d' });
   await create('b-good', config);

@@ -14,7 +14,7 @@ import { SnapshotSweeper } from './snapshot-sweeper.js';
 import { Snapshots } from './snapshots.js';
 
 const MINUTE_MS = 60_000;
-/** Minutes that pass while the machine sleeps or the clock is set are not made up for beyond this. */
+/** At most this many missed minutes are caught up after a suspend or a clock jump. */
 const CATCH_UP_MINUTES = 10;
 
 /**
@@ -62,7 +62,7 @@ export class SnapshotScheduler {
     }
   }
 
-  /** One look at everything. Expired snapshots go first: that makes room. */
+  /** Checks all owners once. Expired snapshots are deleted first, to free space. */
   async tick(kinds: readonly SnapshotKind[]): Promise<void> {
     for (const kind of kinds) await this.sweeper.sweep(kind, this.clock.nowMs(), this.stopping.signal);
     const minutes = this.nextMinutes();
@@ -84,7 +84,7 @@ export class SnapshotScheduler {
     const thisMs = Math.floor(this.clock.nowMs() / MINUTE_MS) * MINUTE_MS;
     const seenMs = this.seenMs ?? thisMs - MINUTE_MS;
     const missed = (thisMs - seenMs) / MINUTE_MS;
-    // Set back by a little, the clock shows minutes again that were looked at; by more than that, it was wrong before.
+    // After a small backward jump, skip the minutes that were checked. After a large one, assume that the clock was wrong before.
     if (missed <= 0 && missed > -CATCH_UP_MINUTES) return [];
     this.seenMs = thisMs;
     const count = missed > 0 ? Math.min(missed, CATCH_UP_MINUTES) : 1;

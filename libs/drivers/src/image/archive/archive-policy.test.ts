@@ -43,7 +43,7 @@ describe('names', () => {
   });
 });
 
-test('an honest image passes, without its devices', () => {
+test('a harmless image is accepted, without its device nodes', () => {
   expect(
     admitted(
       'volume',
@@ -72,7 +72,7 @@ test('an honest image passes, without its devices', () => {
   ]);
 });
 
-test('of a volume nothing but metadata, templates and root file system is taken', () => {
+test('only metadata, templates and the root file system of a volume are unpacked', () => {
   expect(admitted('volume', entry('./', 'directory'), entry('backup.yaml'), entry('dev/x'), entry('metadata.yaml/x'))).toEqual([
     undefined,
     undefined,
@@ -81,7 +81,7 @@ test('of a volume nothing but metadata, templates and root file system is taken'
   ]);
 });
 
-test('beside the disk of a virtual machine, settings of its firmware are taken, as a file and a link to it', () => {
+test('the NVRAM beside the disk of a VM is unpacked, as a file and a link to it', () => {
   const settings = [entry('OVMF_VARS.fd'), symlink('qemu.nvram', 'OVMF_VARS.fd'), entry('other.key'), entry('config/agent.conf')];
   expect(admitted('machine', entry('metadata.yaml'), ...settings)).toEqual([
     'metadata.yaml',
@@ -95,7 +95,7 @@ test('beside the disk of a virtual machine, settings of its firmware are taken, 
   expect(links.flatMap((link) => admitted('machine', link))).toEqual([undefined, undefined, undefined]);
 });
 
-test('a virtual machine keeps its saved memory, its agent and its TPM, as plain files only', () => {
+test('a VM keeps its saved state, agent and TPM state, as plain files only', () => {
   const kept = ['state', 'agent.crt', 'agent.key', 'agent-client.crt', 'agent-client.key', 'tpm.vtpm/tpm2-00.permall'];
   const entries = [entry('tpm.vtpm', 'directory'), ...kept.map((name) => entry(name))];
   expect(admitted('machine', ...entries)).toEqual(['tpm.vtpm', ...kept]);
@@ -103,7 +103,7 @@ test('a virtual machine keeps its saved memory, its agent and its TPM, as plain 
   for (const name of ['tpm.vtpm', ...kept]) expect(admitted('machine', symlink(name, '/etc'))).toEqual([undefined]);
 });
 
-test('directories that are taken for granted are made, once, with a mode of their own', () => {
+test('implicit parent directories are created once, with a fixed mode', () => {
   const policy = new ArchivePolicy(LIMITS);
   const first = policy.admit(entry('rootfs/a/b/file', 'file', { mode: 0o600, uid: 5, storedBytes: 3 }), 'volume');
   expect(first.map(({ kind, name, mode, uid, storedBytes }) => [kind, name, mode, uid, storedBytes])).toEqual([
@@ -119,7 +119,7 @@ test('the root of a root file system keeps its own attributes', () => {
   expect(admitted('rootfs', entry('./', 'directory'))).toEqual(['.']);
 });
 
-test('a hard link to what was left out is left out', () => {
+test('a hard link to a skipped entry is skipped', () => {
   expect(
     admitted('rootfs', device('var/sda', 8, 0), hardlink('var/disk', 'var/sda'), entry('var/sda'), hardlink('var/b', 'var/sda')),
   ).toEqual([undefined, undefined, 'var/sda', 'var/b']);

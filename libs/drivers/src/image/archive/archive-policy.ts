@@ -6,7 +6,7 @@ export type KeepsNode = (path: string) => boolean;
 
 /**
  * Where an archive is unpacked: the volume (unified image, or the metadata of a split one), or the `rootfs` below it; the volume of
- * a virtual machine, without its disk; or a custom volume, which has nothing but a user's files, judged as those of a `rootfs`.
+ * a VM, without its disk; or a custom volume, which has nothing but a user's files, judged as those of a `rootfs`.
  */
 export type ArchiveArea = 'volume' | 'rootfs' | 'machine' | 'custom';
 
@@ -16,7 +16,7 @@ export interface UnpackLimits {
   readonly entriesMax: number;
 }
 
-/** In a unified image, the disk of a virtual machine. */
+/** In a unified image, the disk of a VM. */
 export const PACKED_DISK = 'rootfs.img';
 
 /** Settings of UEFI: a file named after those that the firmware came with, and a link that says which. */
@@ -77,10 +77,10 @@ const directoryFor = (entry: TarEntry, name: string): TarEntry => ({
  * 3. A path that was a link becomes nothing else, and a directory does not become a link. GNU tar makes some links last
  *    of all, over what a later entry of the same name brought: what is there in the end is not what the order says.
  * 4. Device nodes are left out, unless `keepsNode` wants them.
- *    So is everything below `dev`, as the stock daemon does. Hard links to what was left out are left out. The
+ *    So is everything below `dev`, as stock Incus does. Hard links to what was left out are left out. The
  *    device 0:0 stays: it is no device but how overlay file systems mark a deleted file.
- * 5. Outside the root file system only `metadata.yaml`, `templates` and the disk of a virtual machine are taken, the second as
- *    a directory of plain files, the others as files: the daemon reads them on the host. A backup of a virtual machine also brings
+ * 5. Outside the root file system only `metadata.yaml`, `templates` and the disk of a VM are taken, the second as
+ *    a directory of plain files, the others as files: the daemon reads them on the host. A backup of a VM also brings
  *    the settings of its firmware with a link to them, its saved memory and the keys of its agent and its TPM, all as plain files.
  */
 export class ArchivePolicy {

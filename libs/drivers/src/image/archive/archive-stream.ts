@@ -48,7 +48,7 @@ export async function openArchive(file: string): Promise<ArchiveStream> {
   return throughProgram(packing.decompressor, file);
 }
 
-/** What opens a file anew needs rights to it. Folders that only root may enter keep everybody else out. */
+/** A program that reopens a file needs permission to read it. The parent directories keep other users out. */
 export async function letNobodyRead(file: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   await chown(file, 0, NOBODY);
@@ -75,7 +75,7 @@ function plainTar(file: string): ArchiveStream {
 function gunzipped(file: string): ArchiveStream {
   const source = createReadStream(file, { highWaterMark: CHUNK_BYTES });
   const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
-  // Whoever reads what comes out learns of failures there.
+  // The reader of the output gets the failure.
   pipeline(source, gunzip).catch(() => undefined);
   const tar = judged(gunzip);
   return {
@@ -139,7 +139,7 @@ function inputPosition(pid: number): () => number {
   };
 }
 
-/** Archives are padded with zeros, usually to 10 KiB. A program only ends once somebody took them. */
+/** Archives are padded with zeros, usually to 10 KiB. The program exits only after they have been read. */
 async function drain(stream: AsyncIterable<Buffer>): Promise<void> {
   let left = PADDING_BYTES_MAX;
   for await (const chunk of stream) {

@@ -47,7 +47,7 @@ test.each([
   ['zstd -q --no-check'],
   ['lz4 -q -z'],
   ['lz4 -q -z --content-size -BX'],
-])('what %s wrote is taken whole and refused when its end is missing', async (packer) => {
+])('an archive from %s is accepted, and refused when it is truncated', async (packer) => {
   const [program = '', ...args] = packer.split(' ');
   const file = execFileSync(program, args, { input: tar, maxBuffer: 64 * 1024 ** 2 });
   expect(await received(file)).toBe('whole');
@@ -56,7 +56,7 @@ test.each([
     expect(await received(file.subarray(0, Math.round(file.length * cut)))).toBe('Corrupt image archive: it ends early');
 });
 
-test('what can be unpacked is taken, whatever is behind its end', async () => {
+test('an archive with trailing data is accepted', async () => {
   const gzip = (bytes: Buffer): Buffer => execFileSync('gzip', ['-n'], { input: bytes, maxBuffer: 64 * 1024 ** 2 });
   expect(await received(Buffer.concat([gzip(tar.subarray(0, 1001)), gzip(tar.subarray(1001))]))).toBe('whole');
   const xz = execFileSync('xz', ['-0'], { input: tar, maxBuffer: 64 * 1024 ** 2 });

@@ -15,7 +15,7 @@ const BZIP2_END = 0x177245385090n;
 /** More comes out of no image, but of a small file that was made to keep the daemon busy. */
 const UNPACKED_BYTES_MAX = 64 * 1024 ** 3;
 const ZSTD_MAGIC = 0xfd2fb528;
-/** Read ahead of whoever looks at the parts of a file. */
+/** Bytes that are read ahead when a file is scanned. */
 const AHEAD_BYTES = 1024 * 1024;
 
 interface Ends {
@@ -114,7 +114,7 @@ export class CompletenessCheck {
   /** After the last chunk. @param path Where the file is now @throws Fault `invalid` when it is not whole */
   async finish(path: string): Promise<void> {
     if (this.head.length < MAGIC_BYTES) await this.begin();
-    // What it is instead is for others to say.
+    // A later check reports the unknown format.
     if (this.packing === undefined || this.packing.content === 'disk') return;
     const { head, tail, bytes } = this;
     const isWhole =

@@ -5,13 +5,13 @@ import { invalid } from '@incus/base/fault.js';
 export interface Packing {
   /** With the dot, as in the names of exported files: `.tar.xz`, `.squashfs`, `.qcow2`. */
   readonly extension: string;
-  /** What the unpacked bytes are. */
+  /** The format of the decompressed bytes. */
   readonly content: 'tar' | 'squashfs' | 'disk';
   /** Reads the file on stdin, writes the unpacked bytes to stdout. Undefined: nothing to unpack. */
   readonly decompressor: readonly [string, ...string[]] | undefined;
 }
 
-/** Of the beginning of a file, to know its format by. */
+/** Bytes at the start of a file that identify its format. */
 export const MAGIC_BYTES = 263;
 
 interface Known extends Packing {
@@ -28,7 +28,7 @@ const ascii =
   (head: Buffer): boolean =>
     head.toString('latin1', offset, offset + text.length) === text;
 
-/** The same formats as the stock daemon, in its order. `-T0`: archives packed in blocks are unpacked by several threads. */
+/** The same formats as stock Incus, in its order. `-T0`: archives packed in blocks are unpacked by several threads. */
 const KNOWN: readonly Known[] = [
   { extension: '.tar.bz2', content: 'tar', decompressor: ['bzip2', '-dc'], matches: ascii('BZ') },
   { extension: '.tar.gz', content: 'tar', decompressor: ['gzip', '-dc'], matches: startsWith(0x1f, 0x8b) },

@@ -35,7 +35,7 @@ interface Place {
 export class ConfinedTree {
   private constructor(private readonly root: FileHandle) {}
 
-  /** @throws Fault `internal` when the path is not a directory itself: a link to one is none */
+  /** @throws Fault `internal` when the path is not a directory, or is a link to one */
   static async open(path: string): Promise<ConfinedTree> {
     try {
       return new ConfinedTree(await open(path, DIRECTORY));
@@ -107,7 +107,7 @@ export class ConfinedTree {
     });
   }
 
-  /** What lies in the directory itself, directories left out, sorted. */
+  /** The sorted entries of the directory, without subdirectories. */
   async fileNames(): Promise<string[]> {
     const entries = await readdir(`/proc/self/fd/${this.root.fd}`, { withFileTypes: true });
     return entries
@@ -162,16 +162,16 @@ async function lstatIn(place: Place): Promise<Stats | undefined> {
   }
 }
 
-/** Complete before it has its name, so that nobody finds it half-written or with the wrong owner. */
+/** The file gets its name when it is complete, so it is never seen half-written or with the wrong owner. */
 async function createFile(place: Place, content: string | Uint8Array | { readonly source: string }, created: NewFile): Promise<void> {
   const aside: Place = { directory: place.directory, name: `.incus-${randomBytes(6).toString('hex')}` };
   const file = await open(inside(aside), constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
   try {
-    // Into the file that is open, whatever has its name meanwhile.
+    // Writes to the open file, even if its path has been replaced.
     if (typeof content === 'object' && 'source' in content)
       await copyFile(content.source, `/proc/self/fd/${file.fd}`, constants.COPYFILE_FICLONE);
     else await file.writeFile(content);
-    // Without root (the fake drivers) everything belongs to whoever runs the daemon.
+    // Without root (fake drivers), files belong to the user who runs the daemon.
     if (process.getuid?.() === 0) await file.chown(created.uid, created.gid);
     await file.chmod(created.mode);
     await rename(inside(aside), inside(place));

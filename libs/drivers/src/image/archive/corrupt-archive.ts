@@ -5,6 +5,6 @@ const PREFIX = 'Corrupt image archive: ';
 /** An archive, of an image or a backup, that is not as its format wants it. */
 export const corrupt = (what: string): Fault => invalid(`${PREFIX}${what}`);
 
-/** What {@link corrupt} was told, if the error is of its making. */
+/** The reason that was passed to {@link corrupt}, if that created the error. */
 export const corruptionOf = (error: unknown): string | undefined =>
   error instanceof Fault && error.message.startsWith(PREFIX) ? error.message.slice(PREFIX.length) : undefined;

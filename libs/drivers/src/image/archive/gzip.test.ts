@@ -30,7 +30,7 @@ test.each([
   ['a few bytes', Buffer.from('hello')],
   ['exactly one block', randomBytes(MIB)],
   ['many blocks', mixed()],
-])('%s comes out again, of one member', async (_what, content) => {
+])('%s is compressed into one gzip member and decompresses unchanged', async (_what, content) => {
   const file = await packed(content);
   expect(gunzipSync(file).equals(content)).toBe(true);
   const unpacked = execFileSync('gzip', ['-dc'], { input: file, maxBuffer: 64 * MIB });
@@ -42,7 +42,7 @@ test('the same bytes give the same file, however they arrive', async () => {
   expect((await packed(content, 1000)).equals(await packed(content, 5 * MIB))).toBe(true);
 });
 
-test('blocks know what was before them', async () => {
+test('each block is compressed with the previous one as its dictionary', async () => {
   const noise = randomBytes(30_000);
   const repeated = Buffer.concat(Array.from({ length: 100 }, () => noise));
   expect((await packed(repeated)).length).toBeLessThan(60_000);

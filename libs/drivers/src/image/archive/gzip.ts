@@ -5,9 +5,9 @@ import { type Checksum, makeCrc32 } from '@incus/base/crc32.js';
 
 /** Large enough that the ends cost nothing, small enough that Node's threads serve others in between: some 20 ms each. */
 const BLOCK_BYTES = 1024 * 1024;
-/** What DEFLATE looks back on. */
+/** The size of the DEFLATE window. */
 const WINDOW_BYTES = 32 * 1024;
-/** Of the four threads that Node has for files too. */
+/** Node has four threads, which file I/O also needs. */
 const THREADS_MAX = 3;
 /** RFC 1952: deflated, no name, no time, made on Unix. Without a time the same content gives the same bytes. */
 const HEADER = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3]);

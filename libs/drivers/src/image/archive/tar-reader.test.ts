@@ -137,7 +137,7 @@ describe('what is not an archive is refused', () => {
   });
 });
 
-test('what the writer writes, the reader reads', async () => {
+test('written entries are read back unchanged', async () => {
   const entry: TarEntry = {
     kind: 'file',
     name: `${'n'.repeat(120)}\xe9`,

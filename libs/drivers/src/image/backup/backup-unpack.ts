@@ -17,11 +17,11 @@ const INDEX = 'backup/index.yaml';
 /** Where old backups have what newer ones have in their index. */
 const VOLUME_CONFIGS: readonly string[] = ['backup/container/backup.yaml', 'backup/virtual-machine/backup.yaml'];
 
-/** What a backup is of. */
+/** Whether a backup holds an instance or a custom volume. */
 export type DescribedBackup = Omit<ReadIndex, 'config' | 'volumeConfig'> & { readonly config: ReadConfig };
 export type DescribedVolumeBackup = Omit<ReadIndex, 'config' | 'volumeConfig'> & { readonly config: ReadVolumeConfig };
 
-/** Of an instance. Reads no further than it has to: what a backup is of stands at its beginning. @throws Fault `invalid` */
+/** Reads the index of an instance backup, and nothing after it. @throws Fault `invalid` */
 export async function readBackupIndex(file: string, signal?: AbortSignal): Promise<DescribedBackup> {
   const { index, config } = await readDescription(file, (read) => (read.index?.config ?? read.config) !== undefined, signal);
   const known = index.config ?? config;

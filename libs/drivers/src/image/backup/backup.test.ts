@@ -100,7 +100,7 @@ const INDEX: BackupIndex = {
 };
 
 describe('the description', () => {
-  test('has the fields of the contract in its order, and survives being read', () => {
+  test('has the fields of Incus in the same order, and can be read back', () => {
     const text = backupIndexYaml(INDEX);
     expect(Object.keys(parse(text) as object)).toEqual([
       'name',
@@ -123,7 +123,7 @@ describe('the description', () => {
     expect(parseBackupConfig(backupConfigYaml(CONFIG))?.container.name).toBe('c1');
   });
 
-  test('says nothing of snapshots where there are none', () => {
+  test('omits the snapshot list when there are no snapshots', () => {
     const text = backupIndexYaml({ ...INDEX, snapshots: undefined, config: { ...CONFIG, snapshots: [] } });
     expect(text).not.toContain('snapshots');
   });
@@ -282,7 +282,7 @@ const ENTRY: TarEntry = {
   sparse: undefined,
 };
 
-/** An archive of entries with these contents, as somebody might make it who means harm. */
+/** A malicious archive with these entries. */
 function archive(entries: readonly (Partial<TarEntry> & { readonly content?: string })[]): string {
   const file = join(folder, 'hostile');
   const parts = entries.flatMap(({ content = '', ...entry }) => {

@@ -7,7 +7,7 @@ import { checkQcow2 } from './qcow2-check.js';
 import { type DiskSource, inputOf, qemuImg } from './qemu-img.js';
 
 export interface CheckedDisk extends DiskSource {
-  /** What a guest sees. */
+  /** The disk as a guest sees it. */
   readonly bytes: number;
 }
 

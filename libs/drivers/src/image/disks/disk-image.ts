@@ -20,7 +20,7 @@ export type { ConversionOptions };
 export const inspectDiskImage = (file: string): Promise<number> => inspectQcow2({ file });
 
 /**
- * Writes the disk of an image as a raw one that takes no room for what is empty.
+ * Writes the disk of an image as a raw one that takes no space for what is empty.
  *
  * @param disk The new one. On failure it is there in part: the caller removes the volume.
  * @throws Fault `invalid` for a damaged image

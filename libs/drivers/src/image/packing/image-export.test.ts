@@ -26,27 +26,30 @@ test('a unified image is its file', async () => {
   expect(single).toMatchObject({ kind: 'single', path: metadataPath, filename: `${fingerprint}.tar.gz`, sizeBytes: gzip.length });
 });
 
-test.each(['container', 'virtual-machine'] as const)('a split image (%s) comes out as it can be sent in again', async (type) => {
-  const [metadataPath, rootfsPath] = [join(folder, 'image'), join(folder, 'image.rootfs')];
-  await writeFile(metadataPath, gzip);
-  await writeFile(rootfsPath, squashfs);
-  const made = await prepareExport({ fingerprint, type, metadataPath, rootfsPath });
-  if (made.kind !== 'multipart') throw new Error('expected two parts');
-  let bytes = 0;
-  const body = made.body();
-  body.on('data', (chunk: Buffer) => void (bytes += chunk.length));
-  body.pause();
-  const received = await receiveImage(body, { contentType: made.contentType, stagingFolder: folder });
-  expect(received).toMatchObject({
-    kind: 'split',
-    sizeBytes: gzip.length + squashfs.length,
-    filename: `${fingerprint}.squashfs`,
-    rootfsPart: type === 'container' ? 'rootfs' : 'rootfs.img',
-  });
-  expect(bytes).toBe(made.sizeBytes);
-});
+test.each(['container', 'virtual-machine'] as const)(
+  'a split image (%s) is exported in a form that can be imported again',
+  async (type) => {
+    const [metadataPath, rootfsPath] = [join(folder, 'image'), join(folder, 'image.rootfs')];
+    await writeFile(metadataPath, gzip);
+    await writeFile(rootfsPath, squashfs);
+    const made = await prepareExport({ fingerprint, type, metadataPath, rootfsPath });
+    if (made.kind !== 'multipart') throw new Error('expected two parts');
+    let bytes = 0;
+    const body = made.body();
+    body.on('data', (chunk: Buffer) => void (bytes += chunk.length));
+    body.pause();
+    const received = await receiveImage(body, { contentType: made.contentType, stagingFolder: folder });
+    expect(received).toMatchObject({
+      kind: 'split',
+      sizeBytes: gzip.length + squashfs.length,
+      filename: `${fingerprint}.squashfs`,
+      rootfsPart: type === 'container' ? 'rootfs' : 'rootfs.img',
+    });
+    expect(bytes).toBe(made.sizeBytes);
+  },
+);
 
-test('a missing file is said before anything is sent', async () => {
+test('a missing file is reported before anything is sent', async () => {
   const missing = prepareExport({ fingerprint, type: 'container', metadataPath: join(folder, 'gone'), rootfsPath: undefined });
   await expect(missing).rejects.toMatchObject({ kind: 'internal' });
 });

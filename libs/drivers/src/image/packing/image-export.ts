@@ -26,7 +26,7 @@ export interface SingleExport {
 export interface MultipartExport {
   readonly kind: 'multipart';
   readonly contentType: string;
-  /** Known beforehand; the stock daemon sends chunks without a length all the same. */
+  /** Known beforehand; stock Incus sends chunks without a length all the same. */
   readonly sizeBytes: number;
   /** Opens the body. To be called once; nothing is open before. */
   readonly body: () => Readable;

@@ -87,7 +87,7 @@ describe('packing a volume', () => {
     expect(again.fingerprint).toBe(first.fingerprint);
   });
 
-  test('a volume without rootfs fails with the words of the program', async () => {
+  test('a volume without rootfs fails with the error message of tar', async () => {
     rmSync(join(folder, 'volume/rootfs'), { recursive: true });
     await expect(pack('gzip')).rejects.toThrow(/Failed to pack the image: tar: .*rootfs/);
   });

@@ -17,7 +17,7 @@ import { ifPresent } from '../../host/if-present.js';
 /** A volume to be made into an image. */
 export interface PackRequest {
   /**
-   * Directory of the volume: `rootfs`, or the disk of a virtual machine, and `templates` where it has some. Its `metadata.yaml` is
+   * Directory of the volume: `rootfs`, or the disk of a VM, and `templates` where it has some. Its `metadata.yaml` is
    * replaced.
    */
   readonly volumePath: string;
@@ -142,13 +142,13 @@ export interface PackFlow extends Pick<PackRequest, 'compression' | 'target' | '
 export async function packTar(sources: readonly string[], flow: PackFlow): Promise<void> {
   const { onProgress, ...silent } = flow;
   const compression = parseCompression(flow.compression);
-  // Names may be given anew by the arguments; those of extended headers would go on telling where the trees lie.
+  // The arguments may rename entries, but the names of extended headers would still reveal the host's paths.
   const tar = await startTar(sources, '.');
   // tar's word for files that differ from what it first saw.
   await through({ ...tar, tolerated: 1 }, compression, silent, writtenTo(onProgress));
 }
 
-/** `metadata.yaml` of an image, in the contract's order. YAML 1.1, so that `yes` as text stays text for every reader. */
+/** `metadata.yaml` of an image, in Incus' order. YAML 1.1, so that `yes` as text stays text for every reader. */
 export function imageMetadataYaml(metadata: ImageMetadata): string {
   const { architecture, creation_date, expiry_date, properties, templates } = metadata;
   return formatYaml({ architecture, creation_date, expiry_date, properties, templates });
@@ -160,7 +160,7 @@ async function treesOf(volumePath: string): Promise<string[]> {
   return templates?.isDirectory() === true ? [...rootfs, 'templates'] : rootfs;
 }
 
-/** tar fails on a folder that no name follows, and many images have no templates. */
+/** tar fails on a directory that no name follows, and many images have no templates. */
 const inFolder = (folder: string, names: readonly string[]): string[] => (names.length === 0 ? [] : [`--directory=${folder}`, ...names]);
 
 async function packDiskOf({ volumePath, compression, onProgress, signal }: PackRequest, target: string): Promise<void> {
@@ -190,7 +190,7 @@ async function startStage(argv: readonly [string, ...string[]]): Promise<Stage> 
   return { name: argv[0], program, said: () => said.trim().slice(0, SAID_BYTES_MAX) };
 }
 
-/** @param headerFolder Where extended headers pretend to be; `%d` is the folder of the file they are about. */
+/** @param headerFolder Where extended headers pretend to be; `%d` is the directory of the file they are about. */
 function startTar(sources: readonly string[], headerFolder: string): Promise<Stage> {
   // pax, for attributes and long names. Times of access and change and the process id, which tar would add to the headers,
   // say nothing about the volume.
@@ -217,7 +217,7 @@ async function through<T>(tar: Stage, compression: Compression, request: Omit<Pa
   const stop = (): void => {
     for (const { program } of stages) {
       program.kill('SIGKILL');
-      // What nobody reads any more would keep the program's end from being reported.
+      // Unread output would keep the program's exit from being reported.
       program.stdout.destroy();
     }
   };
@@ -225,7 +225,7 @@ async function through<T>(tar: Stage, compression: Compression, request: Omit<Pa
   try {
     request.signal?.throwIfAborted();
     tar.program.stdin.end();
-    // It may end while nobody reads yet: Node keeps what it wrote only for a listener of this kind.
+    // The program may exit before its output is read. Node keeps that output only for this kind of listener.
     tar.program.stdout.on('readable', () => undefined);
     const volume = counted(inTurn(request.before?.(), tar.program.stdout as AsyncIterable<Buffer>), request);
     if (compression.kind === 'none' || compression.kind === 'gzip') {
@@ -301,7 +301,7 @@ async function hashInto(source: AsyncIterable<Buffer>, target: string): Promise<
   return { fingerprint: hash.digest('hex'), sizeBytes };
 }
 
-/** Of files one after the other, as if they were one. */
+/** The hash of the files, concatenated. */
 export async function hashOf(...files: readonly string[]): Promise<PackedImage> {
   const hash = createHash('sha256');
   let sizeBytes = 0;

@@ -22,7 +22,7 @@ export interface UnpackOptions {
   readonly limits?: UnpackLimits;
   /** Called now and then with packed bytes read of packed bytes there are, over all files of the image. */
   readonly onProgress?: (readBytes: number, totalBytes: number) => void;
-  /** Where the disk of a virtual machine goes. */
+  /** Where the disk of a VM goes. */
   readonly disk?: VolumeDisk;
   readonly signal?: AbortSignal;
 }
@@ -68,7 +68,7 @@ export async function unpackImage(image: ImageArchives, directory: string, optio
   if (found?.isDirectory() !== true) throw invalid('Image is missing a rootfs');
 }
 
-/** Of an image of a virtual machine: the file with its disk. @param directory Where the metadata was unpacked */
+/** Of an image of a VM: the file with its disk. @param directory Where the metadata was unpacked */
 async function diskOf({ rootfsPath }: ImageArchives, directory: string): Promise<string | undefined> {
   if (rootfsPath !== undefined) return (await detectPacking(rootfsPath)).content === 'disk' ? rootfsPath : undefined;
   const unified = join(directory, PACKED_DISK);
@@ -152,7 +152,7 @@ export async function unpackArchive(
   }
 }
 
-/** Options as the stock daemon's, spelled out; LC_ALL: names are bytes, not to be converted. */
+/** Options as stock Incus', spelled out; LC_ALL: names are bytes, not to be converted. */
 function startTar(directory: string, isStream: boolean): Promise<RunningProcess> {
   const asRoot = process.getuid?.() === 0;
   const owner = asRoot ? ['--same-owner', '--numeric-owner'] : ['--no-same-owner'];
@@ -206,7 +206,7 @@ async function settled(tar: RunningProcess, said: () => string): Promise<void> {
 /** The second is how tar tells of a write that ended where the room did; btrfs has blocks left then. */
 const NO_SPACE = /No space left on device|Wrote only \d+ of \d+ bytes/;
 
-/** tar is gone before its time: out of space is the usual reason and gets the stock daemon's words. */
+/** tar is gone before its time: out of space is the usual reason and gets stock Incus' words. */
 async function explain(error: unknown, directory: string, said: string, status: number): Promise<Fault> {
   const space = await ifPresent(statfs(directory));
   if ((space !== undefined && space.bfree < 10) || NO_SPACE.test(said)) {

@@ -8,7 +8,7 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { CompletenessCheck } from '../archive/completeness.js';
 import { isZeros, SPARSE_BLOCK_BYTES } from '../archive/sparse-file.js';
 
-/** What came in, as facts. The caller moves the files to their place and then removes `folder`. */
+/** The received files. The caller moves them into place and then removes `folder`. */
 export interface ReceivedImage {
   readonly kind: 'unified' | 'split';
   /** SHA-256 over the bytes of the metadata, then of the root file system. */
@@ -28,7 +28,7 @@ export interface ReceivedImage {
 export interface UploadOptions {
   /** The `Content-Type` of the request. Anything but multipart/form-data is a raw body. */
   readonly contentType: string | undefined;
-  /** Exists. The upload gets a folder of its own below it. */
+  /** Exists. The upload gets a directory of its own below it. */
   readonly stagingFolder: string;
   /** Most bytes of all files together. Undefined: no limit. */
   readonly bytesMax?: number;
@@ -256,7 +256,7 @@ interface Parts {
   filename: string;
 }
 
-/** Two parts in this order: `metadata`, then `rootfs` or `rootfs.img`. Whatever follows is ignored, as the stock daemon does. */
+/** Two parts in this order: `metadata`, then `rootfs` or `rootfs.img`. Whatever follows is ignored, as stock Incus does. */
 async function receiveParts(body: Readable, receiver: Receiver, contentType: string): Promise<ReceivedImage> {
   const parts: Parts = { metadataPath: undefined, rootfsPath: undefined, rootfsPart: undefined, filename: '' };
   await splitBody(body, contentType, async (index, name, filename, chunks) => {
@@ -302,7 +302,7 @@ async function splitBody(body: Readable, contentType: string, handle: PartHandle
     parser.on('error', (error: unknown) => reject(error));
     parser.on('file', (name: string | undefined, stream: BusboyFileStream, filename: string | undefined) => {
       const index = streams.push(stream) - 1;
-      // A part that is cut off fails its stream; one that nobody reads must not bring the process down.
+      // A truncated part fails its stream. That must not crash the process when the part is unread.
       stream.on('error', () => undefined);
       if (index > 1) return void stream.resume();
       handled = handled.then(() => handle(index, name ?? '', filename ?? '', stream as AsyncIterable<Buffer>));
@@ -318,10 +318,10 @@ async function splitBody(body: Readable, contentType: string, handle: PartHandle
     await handled;
   } catch (error) {
     parser.destroy();
-    // A file may just be being made, and the folder can only go after it.
+    // A file may just be being made, and the directory can only go after it.
     for (const stream of streams) stream.destroy();
     await handled.catch(() => undefined);
-    // What the disk or the connection says has a code; what has none is about the form of the body.
+    // Disk and connection errors have a code. Any other error is about the format of the body.
     if (error instanceof Fault || (error instanceof Error && 'code' in error)) throw error;
     throw invalid(`Invalid multipart image: ${messageOf(error)}`);
   }

@@ -3,9 +3,9 @@ import type { Value } from './template-value.js';
 
 const sizeOf = (value: Value): number => (typeof value === 'string' ? value.length : 1);
 
-/** What going through a text once costs. */
+/** The cost of scanning a text once. */
 export const costOfReading = (value: Value): number => 1 + Math.floor(sizeOf(value) / 64);
-/** What looking for one text in another costs: at worst every place is compared. */
+/** The cost of a substring search, which at worst compares every position. */
 export const costOfSearching = (what: Value, where: Value): number => 1 + Math.floor((sizeOf(what) * sizeOf(where)) / 65_536);
 
 const LIMITS = {

@@ -46,7 +46,7 @@ export function textOf(value: Value): string {
   if (typeof value === 'boolean') return value ? 'True' : 'False';
   if (typeof value === 'number') return String(value);
   if (value instanceof Float) return value.value.toFixed(6);
-  // Nobody wants these in a file; they are what the dialect prints.
+  // These are rarely useful in a file, but pongo2 prints them this way.
   return isMap(value) ? '<map[string]string Value>' : isList(value) ? '<[]string Value>' : '<func Value>';
 }
 

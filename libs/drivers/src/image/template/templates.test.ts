@@ -57,7 +57,7 @@ describe('what an image asks for', () => {
     );
   });
 
-  test('only when it is time, and only once if it says so', async () => {
+  test('runs only on its triggers, and only once with create_only', async () => {
     await apply(one('/etc/a'), { 't.tpl': 'x' }, 'copy');
     expect(await readdir(join(volume, 'rootfs/etc'))).toEqual([]);
     await apply(one('/etc/a', { create_only: true }), { 't.tpl': 'first' });
@@ -90,7 +90,7 @@ describe('what an image asks for', () => {
 });
 
 describe('links mean what they mean inside', () => {
-  test('absolute ones start at the root file system, upwards ends there', async () => {
+  test('absolute links start at the root file system, and .. stops there', async () => {
     await symlink('/real', join(volume, 'rootfs/etc/link'));
     await mkdir(join(volume, 'rootfs/real'));
     await symlink('../../../../real/../real/target', join(volume, 'rootfs/etc/up'));
@@ -100,7 +100,7 @@ describe('links mean what they mean inside', () => {
     expect(await inside('real/target')).toBe('clamped');
   });
 
-  test('ones to the host do not lead there', async () => {
+  test('links to paths of the host stay in the root file system', async () => {
     await symlink(`${outside}/secret`, join(volume, 'rootfs/etc/secret'));
     await apply(one('/etc/secret'), { 't.tpl': 'x' });
     expect(await readFile(join(volume, 'rootfs', outside, 'secret'), 'utf8')).toBe('x');
@@ -109,7 +109,7 @@ describe('links mean what they mean inside', () => {
     expect(await inside('outside/secret')).toBe('x');
   });
 
-  test('rings end', async () => {
+  test('link loops end', async () => {
     await symlink('b', join(volume, 'rootfs/a'));
     await symlink('a', join(volume, 'rootfs/b'));
     await expect(apply(one('/a/x'), { 't.tpl': 'x' })).rejects.toThrow('Too many levels of symbolic links');
@@ -117,7 +117,7 @@ describe('links mean what they mean inside', () => {
 });
 
 describe('refused', () => {
-  test('what is in the way and no regular file', async () => {
+  test('a target that is not a regular file', async () => {
     execFileSync('mkfifo', [join(volume, 'rootfs/etc/pipe')]);
     await expect(apply(one('/etc/pipe'), { 't.tpl': 'x' })).rejects.toThrow('Not a regular file');
     await expect(apply(one('/etc'), { 't.tpl': 'x' })).rejects.toThrow('Not a regular file');
@@ -152,7 +152,7 @@ describe('refused', () => {
     expect(await inside('etc/a')).toBe('before');
   });
 
-  test('a second name of a file keeps being one', async () => {
+  test('a hard link to the file stays a hard link', async () => {
     await writeFile(join(volume, 'rootfs/etc/a'), 'before');
     await link(join(volume, 'rootfs/etc/a'), join(volume, 'rootfs/etc/b'));
     await apply(one('/etc/a'), { 't.tpl': 'after' });

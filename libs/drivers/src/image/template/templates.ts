@@ -8,7 +8,7 @@ import { ConfinedTree, type NewFile } from '../archive/confined-tree.js';
 import { renderTemplate } from './template.js';
 import { mapOf, textOf, type Value } from './template-value.js';
 
-/** What happens to the instance: it is new, a copy, or about to start. */
+/** The trigger: the instance is created, copied or started. */
 export type TemplateTrigger = 'create' | 'copy' | 'rename' | 'start';
 
 /** The instance as templates see it. */
@@ -45,11 +45,11 @@ export async function applyTemplates(volumePath: string, trigger: TemplateTrigge
   );
 }
 
-/** Where the agent of a virtual machine looks for rendered templates, below the volume. */
+/** Where the agent of a VM looks for rendered templates, below the volume. */
 export const AGENT_TEMPLATES = 'config/files';
 
 /**
- * As {@link applyTemplates}, for a virtual machine: its agent writes the files into the guest whenever it starts. So this replaces the
+ * As {@link applyTemplates}, for a VM: its agent writes the files into the guest whenever it starts. So this replaces the
  * files of the last start.
  */
 export async function renderForAgent(volumePath: string, triggers: readonly TemplateTrigger[], subject: TemplateSubject): Promise<void> {

@@ -14,7 +14,7 @@ export function linkDevice(place: string, device: string): void {
   renameSync(`${link}.new`, link);
 }
 
-/** At a place, or in all places of a folder of snapshots. @returns where there was one */
+/** At a place, or in all places of a directory of snapshots. @returns where there was one */
 export function unlinkDevices(path: string): string[] {
   if (!existsSync(path)) return [];
   const places = [

@@ -54,7 +54,7 @@ export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): Vo
 }
 
 /**
- * Trees of files together with their disks, which are devices of the pool. A virtual machine has both, a custom volume is one or the
+ * Trees of files together with their disks, which are devices of the pool. A VM has both, a custom volume is one or the
  * other: then its directory is empty, and only says that it is there. The directory of a volume comes last and goes first where that
  * decides what there is; where a crash may come in between, a note says what was being done.
  */
@@ -63,9 +63,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
   readonly snapshotsAtomically: boolean;
   readonly areMounts = true;
   private readonly damaged: DamagedTrees;
-  /** Trees in the making that will be disks. */
+  /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
-  /** What trees in the making will be, where that is known. */
+  /** The future volume of each staged tree, if known. */
   private readonly planned = new Map<string, VolumeSpec>();
 
   constructor(
@@ -234,7 +234,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
       refuseForeign(`remove "${relative(this.pool.path, path)}"`, found);
     }
     await this.damaged.delete(path);
-    // A former content without its files is no content: nobody may go back to it.
+    // The files of a former content go first, so that recovery never restores a partly removed one.
     const isFormer = dirname(path) === join(this.pool.path, FORMER);
     const files = async (): Promise<void> => (isBare ? removeBare(path) : this.files.discard(path));
     if (isFormer) await files();
@@ -285,7 +285,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     let hasChanged = false;
     for (const name of existsSync(folder) ? readdirSync(folder) : []) {
       await reporting(this.onProblem, `Failed to finish the interrupted step "${join(folder, name)}"`, async () => {
-        // One that is not complete was written before anything was done.
+        // An incomplete note means that the step had not begun.
         if (!name.endsWith('.new'))
           hasChanged = (await this.settle(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
         rmSync(join(folder, name));
@@ -322,7 +322,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return true;
   }
 
-  /** What a machine that runs has written may be on its way. */
+  /** Flushes the writes of a running VM to its disk. */
   async flush(path: string): Promise<void> {
     const link = join(this.placeOf(path), DEVICE_LINK);
     if (inSnapshots(this.pool, path) || !existsSync(link)) return;
@@ -342,7 +342,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return existsSync(this.placeOf(path));
   }
 
-  /** Whether a tree, or the trees in a folder of snapshots, are disks and nothing else. */
+  /** Whether a tree, or the trees in a directory of snapshots, are disks and nothing else. */
   private isBare(path: string): boolean {
     const [folder = '', name = ''] = relative(this.pool.path, path).split('/');
     const isCustom = folder === 'custom' || folder === 'custom-snapshots' || (folder === FORMER && name.startsWith('custom.'));
@@ -399,14 +399,14 @@ interface Step {
   readonly to: string;
 }
 
-/** What is to be known of the files beside a disk. */
+/** The volume of the files beside a VM's disk, whose size is `size.state`. */
 const besideDisk = (volume: VolumeSpec): VolumeSpec => ({
   ...volume,
   type: 'virtual-machine',
   config: { ...volume.config, size: String(stateBytesOf(volume)) },
 });
 
-/** The folder of a volume's snapshots goes with the last of them. */
+/** The directory of a volume's snapshots goes with the last of them. */
 function removeEmptyFolder(place: string): void {
   const folder = dirname(place);
   if (basename(dirname(folder)).endsWith('-snapshots') && readdirSync(folder).length === 0) rmdirSync(folder);

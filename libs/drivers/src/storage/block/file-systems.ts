@@ -97,7 +97,7 @@ export async function mountDevice(device: string, path: string, options: string)
     run(['mount', '-o', [options, more].filter((part) => part !== '').join(','), '--', device, path]);
   const first = await mount('');
   if (first.exitCode === 0) return;
-  // Clones have the number of their source, which XFS refuses to see twice.
+  // A clone has the UUID of its source, and XFS refuses duplicate UUIDs.
   const second = (await typeOf(device)) === 'xfs' ? await mount('nouuid') : first;
   if (second.exitCode !== 0) throw new Fault('internal', `Failed to mount "${device}" on "${path}": ${second.stderr.trim()}`);
 }
@@ -114,7 +114,7 @@ export async function remountDevice(device: string, path: string, before: string
   }
 }
 
-/** Gives a clone that is not mounted a number of its own, where the kernel would take it for its source. */
+/** Gives an unmounted clone a new UUID, if the kernel would confuse it with its source. */
 export async function renumber(device: string): Promise<void> {
   if ((await typeOf(device)) === 'btrfs') await runOk(['btrfstune', '-m', device]);
 }

@@ -20,7 +20,7 @@ export const hasLoopFile = (pool: PoolSpec): boolean => isOnLoopFile(pool) && ex
 /** Follows links, such as those in /dev/disk/by-id. */
 export const isBlockDevice = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isBlockDevice() === true;
 
-/** Size of the file of a new pool: as asked for, or the stock daemon's fifth of the free space, 5 to 30 GiB. */
+/** Size of the file of a new pool: as asked for, or stock Incus' fifth of the free space, 5 to 30 GiB. */
 export const newLoopSize = (pool: PoolSpec): string => pool.config['size'] || `${defaultSizeGib(daemonFolder(pool))}GiB`;
 
 function defaultSizeGib(folder: string): number {
@@ -32,11 +32,11 @@ function defaultSizeGib(folder: string): number {
   throw new Fault('internal', 'Insufficient free space to create default sized 5GiB pool');
 }
 
-/** Makes the file, which takes no room yet. */
+/** Makes the file, which takes no space yet. */
 export async function createLoopFile(pool: PoolSpec, undo: Undo): Promise<string> {
   const file = loopFile(pool);
   await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-  // One that is there belongs to a pool that was lost: it is the operator's to remove.
+  // An existing file belongs to a lost pool. Only the operator may remove it.
   const handle = await open(file, 'wx', 0o600).catch((cause: unknown) => {
     throw new Fault('internal', `Failed to create the sparse file: ${messageOf(cause)}`, {}, { cause });
   });

@@ -19,14 +19,14 @@ export interface Mountable {
   mount(): Promise<void>;
 }
 
-/** Makes places for the disks of a pool, whose devices are linked when somebody asks for them. */
+/** Creates the directories for a pool's disks. Their devices are linked on demand. */
 export async function arrangeDiskPlaces(places: PoolSpec, paths: Iterable<string>): Promise<void> {
   await removeTree(places.path);
   for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) makePlace(join(places.path, folder));
   for (const path of paths) makePlace(path);
 }
 
-/** Makes the directory that a tree is mounted on; nobody gets in while it is not. */
+/** Creates the mount point of a tree, which is inaccessible while nothing is mounted. */
 export function makePlace(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
 }
@@ -38,7 +38,7 @@ export async function mountedType(path: string): Promise<string | undefined> {
   return (await readMounts()).find((entry) => entry.mountPoint === path)?.type;
 }
 
-/** Takes off what is mounted at and below a path. Where somebody still looks into it, it goes from the path at once and in fact later. */
+/** Unmounts everything at and below a path. A busy mount is detached lazily. */
 export async function unmountPlace(path: string): Promise<void> {
   for (const point of await mountPointsBelow(path)) await unmountFileSystem(point);
 }

@@ -32,7 +32,7 @@ export function fillConfig(pool: PoolSpec): Config {
 /**
  * Makes the file system or subvolume of a new pool.
  * @returns the configuration with the source as it is found again later.
- * @throws Fault, in the stock daemon's words
+ * @throws Fault, in stock Incus' words
  */
 export async function createBacking(pool: PoolSpec, undo: Undo): Promise<Config> {
   if (isOnLoopFile(pool)) {
@@ -105,7 +105,7 @@ async function createSubvolumeOf(pool: PoolSpec, undo: Undo): Promise<void> {
 
 export const isBtrfs = async (path: string): Promise<boolean> => (await statfs(path)).type === BTRFS_MAGIC;
 
-/** Names of file systems by their number in `statfs`, as the stock daemon reports them. */
+/** Names of file systems by their number in `statfs`, as stock Incus reports them. */
 const NAMES: Readonly<Record<number, string>> = {
   0x01021994: 'tmpfs',
   0xef53: 'ext4',
@@ -136,7 +136,7 @@ export async function isMounted(pool: PoolSpec): Promise<boolean> {
 /** Whether what the pool is on was ever formatted, whether or not it can be mounted. */
 export async function holdsFileSystem(pool: PoolSpec): Promise<boolean> {
   if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
-  // A number that is not zero is its word for not having found any.
+  // blkid exits with a non-zero status when it finds nothing.
   const path = isOnLoopFile(pool) ? loopFile(pool) : await sourcePath(pool).catch(ifNoDisk);
   return path !== undefined && (await run(['blkid', '--probe', path])).exitCode === 0;
 }
@@ -184,7 +184,7 @@ async function attach(file: string): Promise<string> {
 
 export async function unmountBacking(pool: PoolSpec): Promise<void> {
   if (!(await isMounted(pool))) return;
-  // At once where nobody is in the way, so that the loop device is gone when this returns.
+  // Not lazily unless it is busy, so that the loop device is gone when this returns.
   if ((await run(['umount', '--', pool.path])).exitCode !== 0) await unmountBelow(pool.path);
 }
 

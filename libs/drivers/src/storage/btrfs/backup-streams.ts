@@ -60,7 +60,7 @@ export async function sendStreams(pool: PoolSpec, volume: VolumeRef, request: Se
   }
 }
 
-/** A copy in which nothing can be written, and what it is made of as it shall be again. */
+/** A read-only copy, and the list of subvolumes from which a receiver rebuilds it. */
 export async function freeze(
   source: string,
   copy: string,
@@ -102,7 +102,7 @@ export async function receiveStreams(pool: PoolSpec, volume: VolumeSpec, request
   );
 }
 
-/** Receives one subvolume into a folder, under a name of ours. @returns its path, read-only */
+/** Receives one subvolume into a directory, under a name of ours. @returns its path, read-only */
 type Fetch = (subvolume: StreamedSubvolume, received: string, name: string) => Promise<string>;
 
 /** Makes a volume and its snapshots of what is fetched, subvolume after subvolume: all of it or nothing. */
@@ -209,7 +209,7 @@ async function receiveAll(
   return trees;
 }
 
-/** Streams name what they bring, often alike: each gets a name of ours as soon as it is there. */
+/** Streams choose the names of their subvolumes, often the same ones, so each is renamed as soon as it arrives. */
 async function receiveOne(sidecar: string, file: string, received: string, name: string, signal: AbortSignal): Promise<string> {
   const before = new Set(await readdir(received));
   const result = await run(receiveCommand(sidecar, received, '-f', file), {
@@ -223,7 +223,7 @@ async function receiveOne(sidecar: string, file: string, received: string, name:
   return takeReceived(received, before, name);
 }
 
-/** Gives what came since a listing of the folder a name of ours. @throws Fault `invalid` unless it is one subvolume */
+/** Renames the entry that appeared since the directory was listed. @throws Fault `invalid` unless it is exactly one subvolume */
 export async function takeReceived(received: string, before: ReadonlySet<string>, name: string): Promise<string> {
   const [added, ...others] = (await readdir(received)).filter((entry) => !before.has(entry));
   if (added === undefined || others.length > 0) throw invalid('Failed to determine received subvolume');

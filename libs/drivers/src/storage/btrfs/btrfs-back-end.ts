@@ -54,7 +54,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
     chmodSync(pool.path, 0o711);
     makeFolders(pool);
     const limits = await Quotas.of(pool.path);
-    // What is here was being made or removed when the daemon died.
+    // These trees were being created or removed when the daemon died.
     for (const folder of [STAGING, TRASH]) await clear(pool, folder, onProblem);
     await limits.clearStale();
     return { trees: new BtrfsTrees(pool, this.copier), limits };
@@ -86,7 +86,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
     await removeBacking(pool);
   }
 
-  /** Of old pools of the stock daemon the folders are subvolumes themselves. */
+  /** In old pools of stock Incus these directories are subvolumes. */
   async removeFolder(path: string): Promise<void> {
     if (isSubvolume(path)) await removeSubvolume(path, dirname(path));
     else if (await isDirectory(path)) await rmdir(path);
@@ -94,7 +94,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
     const space = await statfs(pool.path);
-    // Inodes are made as needed: there is no number of them.
+    // Inodes are created on demand, so there is no total.
     return {
       space: { used: (space.blocks - space.bfree) * space.bsize, total: space.blocks * space.bsize },
       inodes: { used: 0, total: 0 },

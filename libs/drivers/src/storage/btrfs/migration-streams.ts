@@ -16,7 +16,7 @@ import { isSubvolume, removeSubvolume } from './subvolumes.js';
  */
 export const STREAMS: TransferType = { method: 'btrfs', features: ['migration_header', 'header_subvolumes'] };
 
-/** The stock daemon's name for what it sends; a receiver never shows it. */
+/** Stock Incus' name for what it sends; a receiver never shows it. */
 const SENT_NAME = '.migration-send';
 
 /** Sends a volume with its snapshots as send streams, each but the first as the difference to the one before. */
@@ -55,7 +55,7 @@ export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | Snapshot
   }
 }
 
-/** @throws Fault `invalid` for streams that are none or not complete; then nothing is left of them */
+/** @throws Fault `invalid` for invalid or incomplete streams, which leave nothing behind */
 export async function receiveStreamsOver(pool: PoolSpec, volume: VolumeSpec, order: ReceiveOrder, receiver: Receiver): Promise<void> {
   const { channel, type, snapshots } = order;
   if (order.refresh || order.twice) throw new Fault('internal', 'Send streams make volumes, and do not change them');

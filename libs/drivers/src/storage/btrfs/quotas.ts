@@ -25,7 +25,7 @@ export class Quotas implements TreeLimits {
     return new Quotas(poolPath, /uuid: (\S+)/.exec(shown)?.[1] ?? '');
   }
 
-  /** An operator may switch them on and off beside us, so this looks each time. */
+  /** The operator may enable or disable quotas at any time, so this is not cached. */
   get areOn(): boolean {
     return existsSync(join(SYSFS, this.uuid, 'qgroups'));
   }
@@ -40,7 +40,7 @@ export class Quotas implements TreeLimits {
     const group = `0/${id}`;
     if (!existsSync(this.groupPath(id))) await runOk(['btrfs', 'qgroup', 'create', group, this.poolPath]);
     await runOk(['btrfs', 'qgroup', 'limit', bytes === undefined ? 'none' : String(bytes), group, this.poolPath]);
-    // Formerly the stock daemon limited exclusive bytes.
+    // Formerly stock Incus limited exclusive bytes.
     await runOk(['btrfs', 'qgroup', 'limit', '-e', 'none', group, this.poolPath]);
   }
 

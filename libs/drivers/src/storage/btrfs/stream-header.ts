@@ -6,7 +6,7 @@ import { formatYaml } from '@incus/base/yaml-text.js';
 import type { VolumeType } from '../contract/specs.js';
 import { streamName } from '../contract/backups.js';
 
-/** One subvolume among the streams of a volume, in the contract's form: `optimized_header.yaml`. */
+/** One subvolume among the streams of a volume, in Incus' form: `optimized_header.yaml`. */
 export interface StreamedSubvolume {
   /** In its volume: `/` the volume itself, else `/rootfs/…`. */
   readonly path: string;
@@ -50,5 +50,5 @@ export function streamFileName(type: VolumeType, { snapshot, path }: Pick<Stream
   return path === '/' ? `${start}.bin` : `${start}_${encoded(path.slice(1))}.bin`;
 }
 
-/** A path as a file name, as the contract writes it. */
+/** A path as a file name, as Incus writes it. */
 const encoded = (path: string): string => path.replaceAll('-', '--').replaceAll('/', '-');

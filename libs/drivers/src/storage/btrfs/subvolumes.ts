@@ -32,7 +32,7 @@ export async function isReadOnly(path: string): Promise<boolean> {
   return (await runOk(['btrfs', 'property', 'get', '-t', 'subvol', path, 'ro'])).trim() === 'ro=true';
 }
 
-/** Forced, for a received subvolume does not become writable otherwise: nobody sends on from ours. */
+/** A received subvolume becomes writable only by force. That is safe: ours are never the base of an incremental stream. */
 export async function setReadOnly(path: string, readonly: boolean): Promise<void> {
   await runOk(['btrfs', 'property', 'set', '-f', '-t', 'subvol', path, 'ro', String(readonly)]);
 }
@@ -142,7 +142,7 @@ const depth = (path: string): number => path.split('/').length;
 
 /**
  * A writable snapshot with all nested subvolumes, those that were read-only being so again.
- * @param target In a folder that nobody else can write to. On failure part of it may be left.
+ * @param target In a directory that nobody else can write to. On failure part of it may be left.
  */
 export async function copySubvolume(source: string, target: string): Promise<void> {
   const nested = await nestedSubvolumes(source);
@@ -151,10 +151,10 @@ export async function copySubvolume(source: string, target: string): Promise<voi
   for (const { path, uuid } of nested) {
     const from = join(source, path);
     const to = await clearPlace(target, path);
-    // Gone since the list was made; or its name was no name.
+    // It was deleted after the listing, or its line was forged.
     if (to === undefined || !isSubvolume(from)) continue;
     await snapshotSubvolume(from, to);
-    // A container that runs can put a link to somebody else's subvolume where its own was.
+    // A running container can replace its subvolume by a link to one of a different volume.
     if ((await identityOf(to)).parentUuid !== uuid)
       throw new Fault('internal', 'A subvolume was replaced while it was being copied', { path });
     if (await isReadOnly(from)) readonly.push(to);
@@ -164,7 +164,7 @@ export async function copySubvolume(source: string, target: string): Promise<voi
 
 /**
  * Makes place for a nested subvolume in a copy: the empty directory that stands for it goes.
- * @returns Undefined where the copy has no such folder, because it was renamed or replaced in between.
+ * @returns Undefined where the copy has no such directory, because it was renamed or replaced in between.
  */
 export async function clearPlace(root: string, path: string): Promise<string | undefined> {
   if (!(await hasPlainParents(root, path))) return undefined;
@@ -182,7 +182,7 @@ export async function clearPlace(root: string, path: string): Promise<string | u
 /**
  * Removes a subvolume with all that is in it; a directory or nothing at all is as welcome. In one step when nothing is
  * nested, otherwise after a rename, so that a crash leaves no half of it under its name.
- * @param trash Folder of the same file system for what is on its way out.
+ * @param trash Directory of the same file system for what is on its way out.
  * @param beforeNested Runs before the first change to a subvolume that has others in it.
  */
 export async function removeSubvolume(path: string, trash: string, beforeNested?: () => Promise<void>): Promise<void> {
@@ -208,7 +208,7 @@ async function removeNested(path: string): Promise<void> {
   for (const one of nested.reverse()) await run(['btrfs', 'subvolume', 'delete', one]);
 }
 
-/** Names that no list can tell (they may hold newlines): an emptied subvolume goes like a directory. */
+/** For names with newlines, which no listing shows: an empty subvolume can be removed like a directory. */
 async function removeByWalking(path: string): Promise<void> {
   await requireNoMounts(path);
   const result = await run(['rm', '--recursive', '--force', '--', path]);

@@ -5,7 +5,7 @@ import { ifPresent } from '../../host/if-present.js';
 import { pipeStream } from '../transport/stream-programs.js';
 import { clearPlace, copySubvolume, isReadOnly, nestedSubvolumes, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
 
-/** Folders of two pools in which trees are made and removed; nobody else looks into them. */
+/** Directories of two pools in which trees are made and removed; nobody else looks into them. */
 export interface TransferPlaces {
   /** In the file system of the source. */
   readonly source: { readonly staged: string; readonly trash: string };

@@ -52,7 +52,7 @@ export const CUSTOM_VOLUME_RULES: Rules = PRESET_RULES;
 
 const isUserKey = (key: string): boolean => key.startsWith('user.');
 
-/** @throws Fault `invalid`, in the contract's words */
+/** @throws Fault `invalid`, in Incus' words */
 export function validatePoolConfig(config: Config, driverRules: Rules = {}): void {
   const rules = { ...POOL_RULES, ...driverRules };
   for (const [key, check] of Object.entries(rules)) {
@@ -75,7 +75,7 @@ function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rule
   };
 }
 
-/** @throws Fault `invalid`, in the contract's words */
+/** @throws Fault `invalid`, in Incus' words */
 export function validateVolumeConfig(
   type: VolumeType,
   content: VolumeContent,

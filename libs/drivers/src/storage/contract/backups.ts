@@ -24,7 +24,7 @@ export interface SendRequest {
   readonly snapshots: readonly string[];
   /** Files to put in the copy of the volume that is sent, beside `rootfs`. */
   readonly extraFiles: Readonly<Record<string, string>>;
-  /** An empty folder for the files, which the caller removes. */
+  /** An empty directory for the files, which the caller removes. */
   readonly folder: string;
   readonly signal: AbortSignal;
 }

@@ -99,13 +99,13 @@ const sourceOf = (pool: PoolSpec): string => pool.config['source'] || pool.path;
 
 const isBindMount = (pool: PoolSpec): boolean => sourceOf(pool) !== pool.path;
 
-/** Whether both names lead to one directory of one file system, as a bind mount makes it. */
+/** Whether both paths are the same directory, as after a bind mount. */
 async function isSameDirectory(a: string, b: string): Promise<boolean> {
   const [first, second] = await Promise.all([stat(a), stat(b)]);
   return first.dev === second.dev && first.ino === second.ino;
 }
 
-/** @throws Fault `invalid`, in the stock daemon's words */
+/** @throws Fault `invalid`, in stock Incus' words */
 async function checkSource(pool: PoolSpec): Promise<void> {
   const source = sourceOf(pool);
   if (!(await isDirectory(source))) throw invalid(`Source path '${source}' doesn't exist`);
@@ -121,7 +121,7 @@ async function checkSource(pool: PoolSpec): Promise<void> {
 }
 
 /**
- * Asks ext4 to put each tree made in the staging folder somewhere else on the disk. Without this a new tree lands where
+ * Asks ext4 to put each tree made in the staging directory somewhere else on the disk. Without this a new tree lands where
  * the last deleted one was, and a file system without journal then walks over all inodes freed in the last minute for
  * each file it makes: seconds instead of fractions of one. Only a hint: other file systems do not know it.
  */

@@ -13,12 +13,12 @@ export interface SpareOptions {
   readonly quietMs: number;
 }
 
-/** A spare in the making. */
+/** A spare that is being copied. */
 interface Making {
   readonly fingerprint: string;
   readonly path: string;
   readonly abort: AbortController;
-  /** True when it is complete and its claimer's; false when there will be none. */
+  /** True when it is complete and belongs to the request that claimed it. */
   readonly outcome: Promise<boolean>;
   isClaimed: boolean;
 }
@@ -33,7 +33,7 @@ const FREE_SHARE_MIN = 0.15;
  * 2. It is handed out once: taking it and forgetting it are one step. Whoever comes while it is being made may claim it
  *    and wait, which is sooner than starting another copy beside it.
  * 3. Images never change, so a spare is never stale; when its image goes, it goes.
- * 4. Spares live in the staging folder, which is emptied when the pool is mounted: none survives a crash, and a power
+ * 4. Spares live in the staging directory, which is emptied when the pool is mounted: none survives a crash, and a power
  *    cut cannot leave one with unwritten data.
  */
 export class SpareClones implements ImageSpares {
@@ -65,7 +65,7 @@ export class SpareClones implements ImageSpares {
     return true;
   }
 
-  /** The image was launched: sees to it that it has a spare some time from now. */
+  /** Schedules a spare for an image that was just launched. */
   prepare(fingerprint: string, use: UseImage): void {
     if (this.options.countMax < 1 || this.stopped.signal.aborted) return;
     this.wanted.delete(fingerprint);

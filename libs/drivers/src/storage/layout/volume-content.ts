@@ -7,13 +7,13 @@ import { sizeOf } from '../config/volume-config.js';
 import { makeFolder } from './volume-layout.js';
 
 /**
- * What instance volumes hold beside metadata and templates: `rootfs` with the files of a container, or the disk of a virtual machine.
+ * What instance volumes hold beside metadata and templates: `rootfs` with the files of a container, or the disk of a VM.
  */
 
-/** Room for what lies beside a virtual machine's disk when nobody says, in bytes: its NVRAM, and its memory after a stateful stop. */
+/** The default `size.state`: space beside a VM's disk for its NVRAM and its saved state. */
 const STATE_BYTES = 500 * 1024 ** 2;
 
-/** What a new volume holds when nobody fills it. */
+/** The content of an empty volume. */
 export const makeEmptyContent =
   (volume: VolumeSpec): Fill =>
   async (directory, disk) => {
@@ -40,7 +40,7 @@ export async function fitContent(directory: string, volume: VolumeSpec, disk: Vo
 /** As {@link fitContent}, for what was just cloned from an image: without `size` a disk gets the usual one, or keeps a larger one. */
 export async function fitImageClone(directory: string, volume: VolumeSpec, disk: VolumeDisk): Promise<number | undefined> {
   if (volume.type !== 'virtual-machine') return fitContent(directory, volume, disk);
-  if (!(await holdsDisk(directory))) throw invalid('The image holds no disk of a virtual machine');
+  if (!(await holdsDisk(directory))) throw invalid('The image has no VM disk');
   const [imageBytes, wantedBytes] = [await diskBytesIn(directory), diskBytesOf(volume.config)];
   if (imageBytes <= wantedBytes) await disk.fit(wantedBytes);
   else if (sizeOf(volume.config) !== undefined)

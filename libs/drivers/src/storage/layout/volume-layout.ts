@@ -7,7 +7,7 @@ import { invariant } from '@incus/base/invariant.js';
 import { DEVICES } from '../../disk/disk-file.js';
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from '../contract/specs.js';
 
-/** Where things lie in a pool whose volumes are directories, and with which modes. As the stock daemon has them. */
+/** The paths and modes in a pool's directory. They are those of stock Incus. */
 
 export const FOLDERS: Readonly<Record<VolumeType, string>> = {
   container: 'containers',
@@ -17,7 +17,7 @@ export const FOLDERS: Readonly<Record<VolumeType, string>> = {
 };
 
 /**
- * Folders whose content makes a pool one that is in use, and their modes. LXC mounts what a container uses from inside the
+ * Directories whose content makes a pool one that is in use, and their modes. LXC mounts what a container uses from inside the
  * container's user namespace, so the container's root must be able to pass through `containers` and `custom`. Nobody
  * else should through the second (custom volumes may hold set-user-id files, owned by root on an idmapped mount):
  * once mounts are prepared outside the namespace it becomes 0700.
@@ -32,7 +32,7 @@ export const CONTENT_FOLDERS: Readonly<Record<string, number>> = {
   'virtual-machines-snapshots': 0o700,
 };
 
-/** A pool, or the part of it that has the disks: laid out in the same way, in a folder of their own. */
+/** A pool, or its subdirectory for disks, which has the same layout. */
 export interface PlacedPool extends PoolSpec {
   readonly ofDisks?: boolean;
 }
@@ -42,12 +42,12 @@ export const STAGING = '.staging';
 export const TRASH = '.trash';
 /** Former contents of volumes that are being restored, named FOLDER.VOLUME. */
 export const FORMER = '.former';
-/** What is done to a volume in two steps, while it is done: a file for each. */
+/** Has one file for each change of two steps that is in progress. */
 export const STEPS = '.steps';
-/** Images are copies and go with the pool; so do trees being made, being removed and being replaced. */
+/** Directories whose content is deleted with the pool: cached images, and staged, discarded and replaced trees. */
 export const OWN_FOLDERS: Readonly<Record<string, number>> = { images: 0o700, [STAGING]: 0o700, [TRASH]: 0o700, [FORMER]: 0o700 };
 
-/** In a pool that members share: a folder for each, with what it has for itself. */
+/** In a shared pool, this has a private subdirectory for each member. */
 export const MEMBERS = '.members';
 
 export function volumePath(pool: PoolSpec, volume: VolumeRef): string {
@@ -63,10 +63,10 @@ export function storedAt(pool: PoolSpec, path: string): VolumeSpec | undefined {
   return type === undefined || diskName === undefined ? undefined : pool.storedVolume?.({ type, diskName });
 }
 
-/** Whether a path is a snapshot, or the folder of a volume's snapshots. The name of the pool may end in `-snapshots`, too. */
+/** Whether a path is a snapshot, or the directory of a volume's snapshots. The name of the pool may end in `-snapshots`, too. */
 export const inSnapshots = (pool: PoolSpec, path: string): boolean => path.includes('-snapshots/', pool.path.length);
 
-/** As the contract says it, but where in the pool, not where on the host. */
+/** The message of Incus, with the path relative to the pool. */
 export const alreadyThere = (what: 'Volume' | 'Snapshot', pool: PoolSpec, path: string): Fault =>
   conflict(`${what} path "${relative(pool.path, path)}" already exists`);
 
@@ -111,7 +111,7 @@ export const sourcePath = (source: CopySource): string =>
 /** A temporary path for an incomplete tree. @param ownRoot See `TreeBackEnd.ownRoot`. */
 export const stagingPath = (ownRoot: string, kind: string): string => join(ownRoot, STAGING, `${kind}-${randomBytes(8).toString('hex')}`);
 
-/** Made with exactly this mode whatever the umask. One that is there keeps its own: it may be the user's. */
+/** Creates a directory with this mode, whatever the umask. An existing one keeps its mode, which the user may have chosen. */
 export function makeFolder(path: string, mode: number): void {
   try {
     if (mkdirSync(path, { recursive: true }) !== undefined) chmodSync(path, mode);
@@ -126,7 +126,7 @@ export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
   for (const [folder, mode] of Object.entries(OWN_FOLDERS)) makeFolder(join(ownRoot, folder), mode);
 }
 
-/** Gives a new volume the mode that keeps everybody but root and the container itself out; custom ones what was asked for. */
+/** Restricts a new instance volume to root and the instance. A custom volume gets its `initial.*` owner and mode. */
 export function closeVolume(path: string, volume: VolumeSpec): void {
   if (volume.type !== 'custom') {
     chownSync(path, 0, 0);
@@ -145,7 +145,7 @@ export function giveToInstance(path: string, ownerUid: number): void {
   if ((before.mode & 0o7777) !== 0o100) chmodSync(path, 0o100);
 }
 
-/** Whether there is a directory. @throws what is wrong when that cannot be told */
+/** Whether the path is a directory. @throws Fault for any error except a missing path */
 export async function isDirectory(path: string): Promise<boolean> {
   try {
     return (await stat(path)).isDirectory();

@@ -9,7 +9,7 @@ import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { settingOf } from '../config/volume-config.js';
 import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../layout/volume-layout.js';
 
-/** Names of logical volumes as the stock daemon makes them, and the commands that deal with them. */
+/** Names of logical volumes as stock Incus makes them, and the commands that deal with them. */
 
 const DEFAULT_THIN_POOL = 'IncusThinPool';
 
@@ -21,7 +21,7 @@ export async function lvm(program: string, ...args: readonly string[]): Promise<
   return runOk([program, ...args]);
 }
 
-/** A hyphen parts the name of a snapshot from that of its volume. */
+/** A hyphen separates the name of a snapshot from that of its volume. */
 const escaped = (name: string): string => name.replaceAll('-', '--');
 
 export const DISK = '.block';
@@ -43,7 +43,7 @@ function nameIn(folder: string, rest: readonly string[]): string {
 /** What `stagingPath` makes, and the trees beside and below it. */
 const STAGED = /^[a-z]+-[0-9a-f]{16}(-smaller|\+\d+)?$/;
 const ANY_NAME = /^(?!\.\.?$)./;
-/** The names that volumes have on disk, by folder. Custom volumes begin with their project. */
+/** The names that volumes have on disk, by directory. Custom volumes begin with their project. */
 const NAMES: ReadonlyMap<string, RegExp> = new Map([
   [FOLDERS.container, ANY_NAME],
   [FOLDERS['virtual-machine'], ANY_NAME],

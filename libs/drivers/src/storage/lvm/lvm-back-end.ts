@@ -52,7 +52,7 @@ import { isSharedGroup, type OwnVolume, ownVolumes } from './own-volumes.js';
 
 type Config = Readonly<Record<string, string>>;
 
-/** By this the stock daemon knows groups that some pool uses. */
+/** Stock Incus marks the volume groups of its pools with this tag. */
 const USED = 'incus_pool';
 
 /** Pools on LVM: a loop file of our own, a disk, or a volume group that is there. */
@@ -243,7 +243,7 @@ async function claimVolumes(pool: PoolSpec, onProblem: OnProblem): Promise<OwnVo
   if (isOnLoopFile(pool)) await attach(pool);
   const tags = await tagsOf(group);
   if (tags === undefined) throw new Fault('unavailable', `Volume group ${quote(group)} not found`);
-  // One that comes from the stock daemon has no label yet.
+  // One that comes from stock Incus has no label yet.
   if (!tags.includes(owner)) await lvm('vgchange', '--addtag', owner, group);
   const volumes = await listVolumesOf(group);
   const [own, thinPool] = [ownVolumes(pool, tags, volumes), thinPoolIn(pool, volumes)];

@@ -57,12 +57,12 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
     return Promise.resolve();
   }
 
-  /** Whoever wrote to it has asked. */
+  /** The writer has already flushed it. */
   protected override sync(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** Outside of a thin pool there is what others left. */
+  /** Outside a thin pool, a new volume holds old data. */
   private async erase(path: string, from: number): Promise<void> {
     if (isThin(this.pool)) return;
     await runOk(['blkdiscard', '--zeroout', '--offset', String(from), deviceOf(this.pool, path)]);

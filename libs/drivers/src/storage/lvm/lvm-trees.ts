@@ -48,7 +48,7 @@ import {
 
 /** Logical volumes are a whole number of these, as long as nobody chooses other extents. */
 export const EXTENT_BYTES = 4 * 1024 ** 2;
-/** Room for a file system around the disk of a virtual machine. */
+/** Room for a file system around the disk of a VM. */
 const OVERHEAD = 1.04;
 
 /**
@@ -113,7 +113,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     await this.reach(path);
   }
 
-  /** Copies the files for another file system, and for a virtual machine, which needs less room for them. */
+  /** Copies the files for another file system, and for a VM, which needs less room for them. */
   async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     const type = fileSystemOf(this.pool, volume);
     if (this.clonesAtOnce && volume?.type !== 'virtual-machine' && (await mountedType(image)) === type)
@@ -167,7 +167,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     if (this.isFolder(from)) return this.moveFolder(from, to);
     await this.prepareName(from, to);
-    // What is written to a full thin pool is lost unless somebody asks.
+    // A write to a full thin pool fails only when it is flushed.
     if (from.startsWith(join(this.pool.path, STAGING))) await this.sync(from);
     await this.hide(from);
     try {
@@ -209,7 +209,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     } catch (error) {
       if (await this.exists(path)) throw error;
     }
-    // What was no volume yet is a folder with files.
+    // A staged path without a logical volume is a plain directory.
     if (readdirSync(path).length === 0) rmdirSync(path);
     else await removeTree(path);
   }
@@ -325,7 +325,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return (await listVolumesOf(groupOf(this.pool))).some((volume) => volume.name === name);
   }
 
-  /** Directories of snapshots: the folder of a volume, with a directory for each. */
+  /** Directories of snapshots: the directory of a volume, with a directory for each. */
   private isFolder(path: string): boolean {
     return /-snapshots\/[^/]+$/.test(path.slice(this.pool.path.length));
   }
@@ -338,7 +338,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     renameSync(from, to);
   }
 
-  /** Snapshots that the stock daemon made without a thin pool go with their volume: they become volumes themselves. */
+  /** Snapshots that stock Incus made without a thin pool go with their volume: they become volumes themselves. */
   private async freeSnapshots(path: string): Promise<void> {
     if (isThin(this.pool)) return;
     const name = volumeNameOf(this.pool, path);

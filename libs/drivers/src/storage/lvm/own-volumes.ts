@@ -51,7 +51,7 @@ function placed(pool: PoolSpec, volume: LogicalVolume, names: ReadonlySet<string
 /** For a name that ends in `.block` or `.iso`. @param path As a tree of files. */
 function holdsFiles(pool: PoolSpec, { name, tags }: LogicalVolume, path: string, names: ReadonlySet<string>): boolean {
   if (tags.includes(HOLDS_FILES)) return true;
-  // The snapshot `s.block` of a virtual machine has a disk `s.block.block`, and there is no snapshot `s`.
+  // The snapshot `s.block` of a VM has a disk `s.block.block`, and there is no snapshot `s`.
   if (folderOf(pool, path) === `${FOLDERS['virtual-machine']}-snapshots`)
     return names.has(`${name}${DISK}`) && !names.has(name.slice(0, -DISK.length));
   const row = rowOf(pool, path);

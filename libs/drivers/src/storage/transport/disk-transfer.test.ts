@@ -50,7 +50,7 @@ async function transfer(type: TransferType, isContentLater = false): Promise<num
   return bytes;
 }
 
-test('a disk arrives as it was, and what is empty in it neither travels nor takes room', async () => {
+test('a disk arrives unchanged, and its holes are neither sent nor allocated', async () => {
   const content = readFileSync(disk('source'));
   expect(await transfer(PLAIN)).toBe(content.length);
   expect(readFileSync(disk('target')).equals(content)).toBe(true);
@@ -65,7 +65,7 @@ test('a copy of a disk is as large as the disk, also when it was there before', 
   expect(statSync(disk('target')).blocks * 512).toBeLessThan(5 * MiB);
 });
 
-test('of a disk whose content follows only the size is sent', async () => {
+test('only the size is sent for a disk whose content follows later', async () => {
   expect(await transfer(HOLES, true)).toBe(16);
   expect([statSync(disk('target')).size, statSync(disk('target')).blocks]).toEqual([200 * MiB + 7, 0]);
   await expect(
@@ -77,7 +77,7 @@ test('of a disk whose content follows only the size is sent', async () => {
   ).rejects.toThrow('The target does not know');
 });
 
-test('what is cut off, too long or goes on is refused', async () => {
+test('a truncated or oversized disk, or trailing data, is refused', async () => {
   const line = new PassThrough();
   void sendDisk(folder('source'), { input: () => line, output: () => line }, options(HOLES));
   const whole = await buffer(line);

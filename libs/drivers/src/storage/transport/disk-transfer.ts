@@ -15,7 +15,7 @@ interface DiskOptions {
 }
 
 /**
- * Sends the disk of a volume. The contract has only one way: everything, from the first byte to the last. With {@link WITH_HOLES}
+ * Sends the disk of a volume. Incus has only one way: everything, from the first byte to the last. With {@link WITH_HOLES}
  * what is empty is left out: each piece follows its position and its length, 8 bytes each, and the last one is the size alone.
  * @param isContentLater Only the size is sent.
  */
@@ -56,7 +56,7 @@ function recordOf(at: number, length: number): Buffer {
 }
 
 /**
- * Makes a volume's disk anew. What is empty in it takes no room.
+ * Makes a volume's disk anew. What is empty in it takes no space.
  * @param bytesMax Undefined: however many come.
  * @throws Fault `invalid` when more come
  */

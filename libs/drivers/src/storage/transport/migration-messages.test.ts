@@ -88,7 +88,7 @@ describe('messages of a migration', () => {
 const PLAIN_DISK = { method: 'disk', features: [] } as const;
 
 describe('types', () => {
-  test('are agreed on in our order, with what both can', () => {
+  test('are negotiated in our order, with the features of both sides', () => {
     const offer = decodeHeader(encodeHeader({ ...header, refresh: false }));
     expect(matchTypes(offer, [BTRFS, RSYNC])).toEqual([BTRFS, RSYNC]);
     expect(matchTypes(offer, [{ ...RSYNC, features: ['xattrs', 'delete', 'bidirectional'] }])).toEqual([
@@ -102,7 +102,7 @@ describe('types', () => {
     expect(matchTypes({ ...offer, fs: 4, hasHoles: true }, [diskType(RSYNC)])).toEqual([diskType(RSYNC)]);
   });
 
-  test('of streams do not refresh what they cannot tell apart', () => {
+  test('of streams are not used for a refresh without snapshot IDs', () => {
     expect(matchTypes({ ...header, btrfsFeatures: ['migration_header'] }, [BTRFS, RSYNC])).toEqual([RSYNC]);
   });
 });

@@ -5,7 +5,7 @@ import type { Channel } from './channel.js';
 import { readingOnly, writingOnlyIn } from './enclosure.js';
 import { lastWords, pump } from './pump.js';
 
-/** What both sides of an rsync agree on beforehand, in the contract's words. */
+/** What both sides of an rsync agree on beforehand, in Incus' words. */
 export type RsyncFeature = 'xattrs' | 'delete' | 'compress' | 'bidirectional';
 
 export interface RsyncOptions {
@@ -30,7 +30,7 @@ const VANISHED = 24;
 /** What the other side still has to say once our program has ended is the end. */
 const REST_MS_MAX = 30_000;
 
-/** The contract's set: what the other side makes of the same features has to fit. */
+/** Incus' set: what the other side makes of the same features has to fit. */
 function featureArguments(features: readonly string[]): string[] {
   return [
     // SELinux labels are each host's own.

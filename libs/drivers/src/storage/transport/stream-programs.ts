@@ -26,7 +26,7 @@ export async function sendStream(argv: Command, open: () => Writable, { signal, 
   const output = open();
   const stop = (): void => program.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
-  // Nobody to send to: the program would wait for a reader.
+  // The receiver is gone, and the program would block on its output.
   output.once('error', stop);
   try {
     let bytes = 0;

@@ -10,14 +10,14 @@ export const isStream = (method: TransferMethod): method is 'btrfs' | 'zfs' => m
 
 export interface TransferType {
   readonly method: TransferMethod;
-  /** The contract's names for what the method can do beyond its first version. */
+  /** Incus' names for what the method can do beyond its first version. */
   readonly features: readonly string[];
 }
 
-/** Of disks: what is empty in them is not sent. Only our own servers know this feature. */
+/** A feature of disk transfers: holes are not sent. Only our own servers have it. */
 export const WITH_HOLES = 'holes';
 
-/** How a pool sends disks that sends files by rsync. */
+/** The transfer type for disks that corresponds to an rsync type. */
 export const diskType = ({ features }: TransferType): TransferType => ({ method: 'disk', features: [...features, WITH_HOLES] });
 
 interface TransferOrder {
@@ -32,7 +32,7 @@ interface TransferOrder {
 }
 
 export interface SendOrder extends TransferOrder {
-  /** The receiver has the volume as it once was. */
+  /** The receiver has an earlier state of the volume. */
   readonly refresh: boolean;
   /** No snapshots were offered, so a refresh sends none. */
   readonly volumeOnly?: boolean;
@@ -48,13 +48,13 @@ export interface ReceiveOrder extends TransferOrder {
    * brings it back, as with snapshots that are restored.
    */
   readonly refresh: boolean;
-  /** What a disk and its snapshots hold at most; undefined: nobody knows. */
+  /** The maximum size of the disk and of each snapshot. Undefined: unknown. */
   readonly diskBytesMax?: number | undefined;
   /** The volume comes twice: its instance ran the first time. Only with rsync. */
   readonly twice: boolean;
 }
 
-/** What an rsync of ours can; `compress` unless the pool forbids it. */
+/** The rsync features that we offer. `rsync.compression` can turn `compress` off. */
 export function rsyncType(pool: { readonly config: Readonly<Record<string, string>> }): TransferType {
   const isOff = ['false', '0', 'no', 'off'].includes((pool.config['rsync.compression'] ?? '').toLowerCase());
   return { method: 'rsync', features: isOff ? ['xattrs', 'delete', 'bidirectional'] : ['xattrs', 'delete', 'compress', 'bidirectional'] };

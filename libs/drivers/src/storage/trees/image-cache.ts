@@ -21,7 +21,7 @@ export interface ImageVariant {
   readonly config: VolumeSpec['config'];
 }
 
-/** The name of an unpacked image in its folder. */
+/** The name of an unpacked image in its directory. */
 export const IMAGE_NAME = /^[0-9a-f]{64}(_[a-z0-9]+)?$/;
 
 type WantedImage = ImageFiles & { readonly variant?: ImageVariant | undefined };
@@ -33,7 +33,7 @@ interface CachedImage {
   readonly lock: SharedLock;
   /** Where it is now. Undefined: not unpacked. */
   path: string | undefined;
-  /** The unpacking that runs; everybody who needs the image meanwhile waits for it. */
+  /** The unpacking in progress. Other requests for the image wait for it. */
   unpacking: Promise<void> | undefined;
 }
 
@@ -42,7 +42,7 @@ interface CachedImage {
  *
  * 1. `images/FINGERPRINT` is complete and on disk: a tree gets that name only after the file system was synced. A power
  *    cut can therefore not leave a cached image with empty files in it, which every later container would inherit.
- * 2. Until then it is used from the staging folder, which is emptied when the pool is mounted.
+ * 2. Until then it is used from the staging directory, which is emptied when the pool is mounted.
  * 3. Nothing writes to an unpacked image.
  */
 export class ImageCache {
@@ -81,7 +81,7 @@ export class ImageCache {
     for (;;) {
       await this.ensure(entry, image, onProgress, signal);
       const outcome = await entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
-      // Removed between unpacking and use: whoever removed an image that is being launched from gets it unpacked again.
+      // The image was removed between unpacking and use, so it is unpacked again.
       if (outcome !== undefined) return outcome.result;
     }
   }
@@ -144,7 +144,7 @@ export class ImageCache {
         });
         await entry.unpacking;
       } else {
-        // The one who unpacks may give up for reasons of its own (its client cancelled); then the next one tries.
+        // The request that unpacks may be cancelled by its client. Then the next one tries.
         await untilAborted(
           entry.unpacking.catch(() => undefined),
           signal,
@@ -227,7 +227,7 @@ function reportOf(readBytes: number, totalBytes: number, elapsedMs: number): Pro
   };
 }
 
-/** Waits for work that goes on without us. @throws the signal's reason when that comes first */
+/** Waits for work that continues after an abort. @throws the signal's reason when that comes first */
 async function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   let giveUp: () => void = () => undefined;

@@ -10,7 +10,7 @@ const COPY_TIME_MS_MAX = 6 * 3600 * 1000;
 
 export interface CopyOptions {
   readonly signal?: AbortSignal;
-  /** Nobody waits for it yet: after everything else that wants the processor, but not starved. */
+  /** Runs the copy at a low CPU priority. */
   readonly background?: boolean;
 }
 
@@ -53,7 +53,7 @@ export class TreeCopier implements Copier {
   }
 }
 
-/** Says what there should have been room for. */
+/** Adds the space that the copy needs to the error. */
 async function noSpace(source: string, said: string): Promise<Fault> {
   const counted = await run(['du', '--summarize', '--block-size=1', '--', source]);
   const bytes = Number.parseInt(counted.stdout, 10);

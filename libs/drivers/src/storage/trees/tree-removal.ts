@@ -46,8 +46,8 @@ class RemovedPlaces {
 }
 
 /**
- * Trees on their way out. Removing ten thousand files takes a while and nobody wants to wait for it: a tree is renamed
- * into this folder, which is the moment it is gone, and removed afterwards, one at a time. What a crash leaves here is
+ * Removes trees in the background, because removing ten thousand files takes a while. A tree is renamed
+ * into this directory, which is the moment it is gone, and removed afterwards, one at a time. What a crash leaves here is
  * taken up by {@link sweep}.
  */
 export class Trash {
@@ -80,7 +80,7 @@ export class Trash {
   /**
    * Makes an empty directory for a new tree, away from where trees were removed lately. An ext4 without journal walks over
    * every inode freed in the last minutes for each file it makes near them: cloning ten thousand files then takes seconds
-   * instead of fractions of one. The folder must be one whose directories ext4 spreads over the disk (`chattr +T`). Where
+   * instead of fractions of one. The directory must be one whose directories ext4 spreads over the disk (`chattr +T`). Where
    * inode numbers mean nothing this costs a few system calls.
    */
   async makeApart(path: string): Promise<void> {

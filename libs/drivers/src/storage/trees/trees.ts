@@ -21,26 +21,26 @@ export interface ForeignSearch {
   readonly setsAside?: boolean;
 }
 
-/** How a pool keeps the trees that its volumes, snapshots and images are: directories, or subvolumes of a file system. */
+/** How a back end stores volumes, snapshots and unpacked images. Each is one tree, at a path in the pool's directory. */
 export interface Trees {
-  /** Makes an empty tree, mode 0700. @param volume What it will be, where that is known. */
+  /** Creates an empty tree with mode 0700. @param volume The future volume, if known. */
   make(path: string, volume?: VolumeSpec): Promise<void>;
-  /** The disk that belongs to a tree in the making, or to a volume. */
+  /** The disk of a staged tree or of a volume. */
   disk(path: string): VolumeDisk;
-  /** As {@link make}, for trees of very many files: away from where trees were removed lately, where that matters. */
+  /** As {@link make}, for a tree with very many files. On ext4 it avoids the inodes of recently removed trees. */
   makeApart(path: string, volume?: VolumeSpec): Promise<void>;
   /** The keys with which {@link make} creates a tree that can take the place of this one. */
   formatOf?(path: string): Promise<VolumeSpec['config']>;
   /** The size of a tree that reserves all of it in the pool. Undefined: room that a tree does not use costs nothing. */
   reservedBytes?(path: string): number | undefined;
   /**
-   * Makes a tree with all that is in a volume or a snapshot, for its user to write to. On failure part of it may be left.
+   * Creates a writable copy of a volume or snapshot from any pool. A failure may leave part of it.
    * @param volume What it will be, where that is known.
    */
   copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
-  /** As {@link copy}, of a tree of this pool that is no volume, such as one in the making. */
+  /** As {@link copy}, from any tree of this pool, such as a staged one. */
   clone(from: string, path: string, signal: AbortSignal): Promise<void>;
-  /** As {@link clone}, of an unpacked image: nobody writes to it, and there will be more clones of it. */
+  /** As {@link clone}, from an unpacked image, which never changes and is cloned often. */
   cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** Whether a clone takes the same short time whatever it holds. */
   readonly clonesAtOnce: boolean;
@@ -48,15 +48,15 @@ export interface Trees {
   readonly snapshotsAtomically?: boolean;
   /** Whether a clone of this tree is complete after one step, so that it needs no temporary name. */
   clonesAtomically?(from: string): Promise<boolean>;
-  /** A finished copy that nobody can write to, made in one step. False: this source takes several, and nothing was done. */
+  /** Creates a read-only copy in one step. False: this source needs several steps, and nothing was done. */
   freeze(source: CopySource, path: string): Promise<boolean>;
-  /** Nobody writes to the tree any more. */
+  /** Makes the tree read-only, if the back end can. */
   seal(path: string): Promise<void>;
   /** Lets `work` change a snapshot, which is sealed again afterwards. Safe to repeat. */
   rewrite(path: string, work: (path: string) => Promise<void>): Promise<void>;
-  /** Gives a tree another name in one step. The target's folder is there, and nothing of its name. */
+  /** Renames a tree in one step. The target's parent exists, and the target does not. @param volume Set when a new volume gets its name. */
   move(from: string, to: string, volume?: VolumeSpec): Promise<void>;
-  /** Where a tree can be read only after some work, such as a mount: does it. What was reached stays so until it is moved or discarded. */
+  /** Makes a tree readable, for example by mounting a snapshot. It stays so until it is moved or discarded. */
   reach(path: string): Promise<void>;
   /** See `Volumes.activate`. Default: every volume of a mounted pool is usable. */
   activate?(path: string): Promise<void>;

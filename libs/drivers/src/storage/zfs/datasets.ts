@@ -7,7 +7,7 @@ import type { PoolSpec } from '../contract/specs.js';
 import { IMAGE_NAME } from '../trees/image-cache.js';
 import { FOLDERS, FORMER, type PlacedPool, STAGING, storedAt } from '../layout/volume-layout.js';
 
-/** Names of datasets as the stock daemon makes them, and the few questions that are asked about them. */
+/** Names of datasets as stock Incus makes them, and the few questions that are asked about them. */
 
 /** The dataset that holds everything of a pool: a whole zpool, or a dataset in one. */
 export const rootOf = (pool: PoolSpec): string => pool.config['zfs.pool_name'] || pool.name;
@@ -26,7 +26,7 @@ export const IMAGE_SNAPSHOT = 'readonly';
 /** Snapshots made for one copy; they go with it. */
 export const COPY_SNAPSHOT = 'copy-';
 
-/** Snapshots of the stock daemon that a clone stands in for, because their files had to change. */
+/** Snapshots of stock Incus that a clone stands in for, because their files had to change. */
 export const KEPT_SNAPSHOT = 'kept-';
 
 /** Says whether a ZFS volume holds a `filesystem` or is a disk. */
@@ -50,14 +50,14 @@ export type Kept =
   | { readonly kind: 'tree'; readonly dataset: string }
   /** A snapshot of its volume, or a tree of its own where its content never was the volume's. */
   | { readonly kind: 'snapshot'; readonly native: string; readonly own: string; readonly former: string }
-  /** The folder of a volume's snapshots. */
+  /** The directory of a volume's snapshots. */
   | { readonly kind: 'snapshots'; readonly own: string };
 
 /** Of disks that have files beside them. */
 const DISK = '.block';
 const diskSuffix = ({ ofDisks = false }: PlacedPool, folder: string): string => (ofDisks && folder !== FOLDERS.custom ? DISK : '');
 
-/** @param path Absolute, at least one level below a folder of the pool */
+/** @param path Absolute, at least one level below a directory of the pool */
 export function keptAs(pool: PlacedPool, path: string): Kept {
   const root = rootOf(pool);
   const [folder = '', ...rest] = relative(pool.path, path).split(sep);

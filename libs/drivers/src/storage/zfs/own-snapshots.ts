@@ -25,7 +25,7 @@ export function findOwn(root: string, datasets: readonly Pick<Dataset, 'name' | 
     if (type === undefined || snapshot === undefined || child !== undefined) return [];
     const volume = `${root}/${FOLDERS[type]}/${diskName}`;
     return {
-      // Disks of virtual machines lie beside their files.
+      // Disks of VMs lie beside their files.
       snapshot: { type, diskName: type === 'custom' ? diskName : diskName.replace(/\.block$/, ''), snapshot },
       dataset: name,
       origin,
@@ -40,7 +40,7 @@ export async function bringBackSnapshots(root: string): Promise<void> {
   for (const { dataset, origin, native, aside } of await ownSnapshots(root)) {
     if (!aside && origin !== native) continue;
     if (aside) await zfs('rename', origin, native);
-    // What something was cloned from may stay, and others may still be in the folder.
+    // What something was cloned from may stay, and others may still be in the directory.
     for (const old of [dataset, dirname(dataset)]) await run(['zfs', 'destroy', old]);
   }
 }

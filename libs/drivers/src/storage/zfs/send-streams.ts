@@ -7,7 +7,7 @@ import { sendCommand, transferDataset } from './transfer.js';
 import type { ZfsPool } from './zfs-back-end.js';
 import type { ZfsTrees } from './zfs-trees.js';
 
-/** One dataset of a volume. A virtual machine has two: its files, then its disk. */
+/** One dataset of a volume. A VM has two: its files, then its disk. */
 export interface Part {
   readonly isDisk: boolean;
   readonly trees: ZfsTrees;
@@ -44,7 +44,7 @@ export interface SendPlan {
   readonly signal: AbortSignal;
 }
 
-/** Lists the snapshots of a volume's dataset; of a virtual machine, those of its disk. */
+/** Lists the snapshots of a volume's dataset; of a VM, those of its disk. */
 export async function headerOf(pool: ZfsPool, from: VolumeRef | SnapshotRef): Promise<StreamHeader> {
   const part = partsOf(pool, from).at(-1);
   if (part === undefined || 'snapshot' in from) return { snapshot_datasets: [] };

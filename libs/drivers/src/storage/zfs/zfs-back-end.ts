@@ -129,9 +129,9 @@ export class ZfsBackEnd implements TreeBackEnd {
       return pool.config;
     }
     if (root.includes('/')) throw invalid("zfs.pool_name can't point to a dataset when source isn't set");
-    // Whoever has a pool of that name needs it, also while it is not imported here.
+    // An existing zpool with this name belongs to a different user or pool.
     if ((await firstOf(root)) !== undefined)
-      throw invalid(`A ZFS pool "${root}" is there already: choose another zfs.pool_name, or use it with source=${root}`);
+      throw invalid(`ZFS pool "${root}" already exists. Choose a different zfs.pool_name, or use it with source=${root}`);
     const disks = isOnLoopFile(pool) ? [await createLoopFile(pool, undo)] : devices;
     const isWiped = !isOnLoopFile(pool) && isTrue(pool.config['source.wipe']);
     if (isWiped) for (const device of disks) await wipeDisk(device);
@@ -156,7 +156,7 @@ export class ZfsBackEnd implements TreeBackEnd {
     const found = await importPool(pool);
     const root = rootOf(pool);
     await loadKey(root);
-    // One that comes from the stock daemon has no label yet.
+    // One that comes from stock Incus has no label yet.
     if ((await property(root, OWNER)) !== pool.name) await zfs('set', `${OWNER}=${pool.name}`, root);
     makeFolders(pool);
     const files = new ZfsFiles(pool, this.copier, onProblem, (other) => mountedPools.get(other.path)?.files);
@@ -232,7 +232,7 @@ export class ZfsBackEnd implements TreeBackEnd {
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
     const [used = 0, available = 0] = (await property(rootOf(pool), 'used,available')).split('\n').map(Number);
-    // Inodes are made as needed: there is no number of them.
+    // Inodes are created on demand, so there is no total.
     return { space: { used, total: used + available }, inodes: { used: 0, total: 0 } };
   }
 }

@@ -41,7 +41,7 @@ import { describeForeign, foreignDataset, foreignIn, isOwnSnapshot } from './for
 import { carryProperties } from './properties.js';
 import { transferDataset } from './transfer.js';
 
-/** As the stock daemon has them: nobody but the daemon mounts volumes. */
+/** As in stock Incus: only the daemon mounts volumes. */
 const MOUNTING = ['-o', 'mountpoint=legacy', '-o', 'canmount=noauto'];
 
 /** Leaves room in the name of a dataset that is set aside for those of its snapshots. */
@@ -88,7 +88,7 @@ export class ZfsTrees implements FileTrees {
     return this.hasDelegated && (await listBelow(datasetPart(this.find(path)), 'filesystem,volume')).length > 1;
   }
 
-  /** Whether a snapshot in this folder is a dataset of its own. */
+  /** Whether a snapshot in this directory is a dataset of its own. */
   hasOwnSnapshots(folder: string): boolean {
     return [...this.own].some((path) => path.startsWith(`${folder}/`));
   }
@@ -149,7 +149,7 @@ export class ZfsTrees implements FileTrees {
 
   async seal(path: string): Promise<void> {
     const dataset = this.find(path);
-    // Those of the stock daemon's images stay as they are: nobody writes to them either.
+    // Those of stock Incus' images stay as they are: nobody writes to them either.
     if (dataset.includes('@') || keptAs(this.pool, path).kind === 'tree') return;
     await zfs('set', 'readonly=on', dataset);
   }
@@ -237,7 +237,7 @@ export class ZfsTrees implements FileTrees {
     if (this.own.delete(from) || (target.kind === 'snapshot' && !isNative)) this.own.add(to);
     rmdirSync(from);
     makePlace(to);
-    // Snapshots are mounted when somebody asks for them.
+    // Snapshots are mounted on demand.
     if (target.kind === 'tree') await this.mount(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
     if (dirname(from) === join(this.pool.path, FORMER)) await this.dropDoubles(to);
   }
@@ -318,11 +318,11 @@ export class ZfsTrees implements FileTrees {
     if (dirname(path) === join(this.pool.path, FORMER)) await this.rescueSnapshots(path, dataset);
     else if (!dataset.includes('@')) await this.giveBack(path, dataset);
     await (dataset.includes('@') ? this.destroySnapshot(dataset) : this.destroy(dataset));
-    // What was no dataset yet is a folder with files.
+    // A staged path without a dataset is a plain directory.
     if (readdirSync(path).length === 0) rmdirSync(path);
     else await removeTree(path);
     if (origin.includes(`@${KEPT_SNAPSHOT}`)) await this.destroySnapshot(origin);
-    // The folder of a volume's snapshots goes with the last of them.
+    // The directory of a volume's snapshots goes with the last of them.
     if (this.own.delete(path) && !this.hasOwnSnapshots(dirname(path))) await this.destroy(dirname(dataset));
   }
 
@@ -517,12 +517,12 @@ async function promote(clone: string, source: string): Promise<void> {
     if (datasetPart(origin) === source + name.slice(clone.length)) await zfs('promote', name);
 }
 
-/** How often something that is in use is tried, and how long to wait in between, in milliseconds. */
+/** How often to retry a busy dataset, and the pause between attempts in milliseconds. */
 const TRIES = 20;
 const PAUSE_MS = 250;
 
 /**
- * Runs a program that fails as long as somebody looks into the dataset: a mount in another namespace goes a moment later.
+ * Retries a command while the dataset is busy: a mount in a different namespace disappears a moment later.
  * @returns what it complained about; undefined when it worked.
  */
 async function patiently(argv: readonly [string, ...string[]]): Promise<string | undefined> {

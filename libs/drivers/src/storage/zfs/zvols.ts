@@ -15,11 +15,11 @@ import { loadKey } from './encryption.js';
 
 /** ZFS volumes and their devices. */
 
-/** Nobody looks for partitions of the host on disks of machines. */
+/** Keeps the host from scanning the disks of VMs for partitions. */
 export const AS_DISK = ['-o', 'volmode=dev'];
 /** The largest block that a disk can have. */
 const MAX_BLOCK_BYTES = 128 * 1024;
-/** As ZFS has it when nobody says. */
+/** The default of ZFS. */
 const USUAL_BLOCK_BYTES = 16 * 1024;
 const DEVICE_MS = 30_000;
 const LOOK_MS = 10;
@@ -65,7 +65,7 @@ export async function showZvol(name: string): Promise<string> {
     if (snapshot !== undefined) await zfs('set', 'snapdev=visible', dataset);
     const [mode, keyStatus] = lines(await property(dataset, 'volmode,keystatus'));
     if (keyStatus === 'unavailable') await loadKey(dataset);
-    // The stock daemon hides the disks of machines that are stopped.
+    // Stock Incus hides the disks of stopped VMs.
     if (mode === 'none') await zfs('set', 'volmode=dev', dataset);
   }
   return until(`device "${device}"`, () => deviceNamed(name));
