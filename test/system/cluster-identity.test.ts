@@ -56,7 +56,7 @@ test('every member decides alike, also about what another one has', async () => 
       // Only the member that makes the copy reads where it is from.
       const copy = { name: 'stolen', source: { type: 'copy', source: 'on-m1', project: 'db' } };
       const refused = await ask(member, 'POST', `/1.0/instances?project=web&target=${place}`, copy);
-      expect(refused).toEqual({ status: 403, error: 'This takes the role "user" on instance "on-m1" in project "db"' });
+      expect(refused).toEqual({ status: 403, error: 'This needs the role "user" on instance "on-m1" in project "db"' });
     }
 }, 30_000);
 

@@ -83,7 +83,7 @@ jest.setTimeout(90_000);
     const { status, stdout, stderr } = await run('auth', 'whoami', 'unverified:', '--can', 'exec', '--on', 'instance/db');
     expect(stdout).toContain('\n  email_verified: false\n');
     expect(stdout).toMatch(/Note: The name is the subject, .* oidc\.claim/);
-    expect([status, stderr]).toEqual([1, expect.stringContaining('can_exec on instance/db: This takes the role "user"')]);
+    expect([status, stderr]).toEqual([1, expect.stringContaining('can_exec on instance/db: This needs the role "user"')]);
     expect(daemon.log).toContain('as not verified');
   });
 

@@ -4,7 +4,7 @@ const CALLERS_MISTAKE =
   'The request is wrong, and both servers say so. 6.0 answers some of these mistakes with 400 or 409 and others with 500. But 500 ' +
   'means that the server is broken: clients try again, and alarms go off.';
 
-const AFTER_6 = 'A field of releases after 6.0; clients skip what they do not know.';
+const AFTER_6 = 'A field of releases after 6.0; clients ignore unknown fields.';
 
 /** What is the same about every kind of object. */
 export const EVERYWHERE: readonly KnownDifference[] = [
@@ -61,8 +61,7 @@ export const EVERYWHERE: readonly KnownDifference[] = [
     exchange: '*: *',
     at: '*.revision',
     stock: 'absent',
-    reason:
-      'Where in the history of the database an event happened (our extension `event_lifecycle_revision`); clients skip what they do not know.',
+    reason: 'The database revision of the event (our extension `event_lifecycle_revision`); clients ignore unknown fields.',
   },
   { exchange: '*', at: 'body.metadata*.locations', stock: 'absent', reason: AFTER_6 },
   { exchange: '*: *resources*', at: 'body.metadata.serial', stock: 'absent', reason: AFTER_6 },

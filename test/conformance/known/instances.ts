@@ -6,11 +6,11 @@ const JUDGED_AT_ONCE =
 
 const HOST_PATH = 'The text of 6.0 names a path of the host, which clients should not see.';
 
-const NOTHING_RAN_YET = 'The file is made by the first start; 6.0 makes it when it looks at the instance.';
+const NOTHING_RAN_YET = 'Ours creates the file at the first start; 6.0 creates it when it loads the instance.';
 
 const CLOSED_PROPERLY = 'Ours ends websockets with a closing frame, as the standard requires; 6.0 drops the connection.';
 
-const CLONED = 'Ours unpacks an image once for a pool and then clones it: there is no unpacking to report the progress of.';
+const CLONED = 'Ours unpacks an image once for a pool and then clones it: there is no unpacking progress to report.';
 
 /** Instances, their containers, exec and files. */
 export const INSTANCES: readonly KnownDifference[] = [
@@ -77,7 +77,7 @@ export const INSTANCES: readonly KnownDifference[] = [
     at: 'body.metadata.description',
     ours: '"*"',
     stock: '""',
-    reason: 'A PATCH that does not mention the description empties it in 6.0, alone of all fields; later versions keep it.',
+    reason: 'A PATCH that does not mention the description clears it in 6.0, unlike every other field; later versions keep it.',
   },
   {
     exchange: 'instances: POST /1.0/instances {"name":"bad","source":{"type":"none"},"type":"bogus"}',
@@ -157,7 +157,7 @@ export const INSTANCES: readonly KnownDifference[] = [
     at: 'headers.*',
     ours: 'absent',
     stock: '"*',
-    reason: 'Ours puts the log together from two files, so that it never grows beyond its size: there is no one file to continue.',
+    reason: 'Ours assembles the log from two rotated files to limit its size, so a download cannot be resumed.',
   },
   {
     exchange: 'containers: POST /1.0/instances {"*',
@@ -259,7 +259,7 @@ export const INSTANCES: readonly KnownDifference[] = [
     at: 'sockets.0[0]',
     ours: '*40 120*',
     stock: '*24 80*',
-    reason: 'The new size and the input that follows come over two websockets. 6.0 may hand on the input first.',
+    reason: 'The new size and the input that follows come over two websockets. 6.0 may deliver the input first.',
     comesAndGoes: true,
   },
 ];

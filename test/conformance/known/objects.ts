@@ -2,7 +2,7 @@ import { type KnownDifference, later } from './known-difference.js';
 
 const NAMES =
   'Names that this project forbids everywhere: with control characters or NUL, or of more than 63 characters. 6.0 stores ' +
-  'some of them, and some of what it stores cannot be addressed afterwards.';
+  'some of them, and cannot address all of those afterwards.';
 
 const PATCH = '6.0 clears a description that is not in the PATCH; ours keeps it, like every other field.';
 
@@ -55,28 +55,28 @@ export const OBJECTS: readonly KnownDifference[] = [
     at: '*',
     ours: '"Unsupported compression"',
     stock: '"EOF"',
-    reason: 'An empty upload: the failure of a read in 6.0, and what follows from it in ours.',
+    reason: 'An empty upload: 6.0 reports the failed read, ours its consequence.',
   },
   {
     exchange: 'images: POST /1.0/images with null',
     at: 'outcome',
     ours: '"202, then: Unsupported compression"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and cuts the connection.',
+    reason: '6.0 crashes in the handler and drops the connection.',
   },
   {
     exchange: 'images: POST /1.0/images {}',
     at: 'outcome',
     ours: '"400 Invalid images JSON"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and cuts the connection.',
+    reason: '6.0 crashes in the handler and drops the connection.',
   },
   {
     exchange: 'images: upload metadata alone',
     at: '*',
     ours: '"Invalid multipart image"',
     stock: '"EOF"',
-    reason: 'The part that is missing: the failure of a read in 6.0, a text in ours.',
+    reason: 'A missing part: 6.0 reports a failed read, ours names the part.',
   },
   {
     exchange: 'images: PUT /1.0/images/${image} {*"expires_at":"tomorrow"}',
@@ -196,13 +196,13 @@ export const OBJECTS: readonly KnownDifference[] = [
     at: 'outcome',
     ours: '"200"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler when a PATCH has no configuration, and cuts the connection.',
+    reason: '6.0 crashes in the handler when a PATCH has no configuration, and drops the connection.',
   },
   {
     exchange: 'networks: GET /1.0/network-zones/zone.example* #2',
     at: 'body.metadata.description',
     ours: '"y"',
-    reason: 'The result of the PATCH before, in which 6.0 crashed.',
+    reason: 'The result of the previous PATCH, in which 6.0 crashed.',
   },
   {
     exchange: 'networks: POST /1.0/network-zones/zone.example/records {"name":"r"}',

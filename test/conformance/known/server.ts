@@ -26,7 +26,7 @@ export const SERVER: readonly KnownDifference[] = [
     exchange: '*: upgrade websocket /1.0/events*',
     at: 'headers.x-incus-revision',
     stock: 'absent',
-    reason: 'Position in the history at which the stream of events begins, so that a client can continue there. Incus does not have it.',
+    reason: 'The revision at which the event stream begins, so that a client can resume there. Incus does not have it.',
   },
   {
     exchange: 'server: DELETE /',
@@ -54,7 +54,7 @@ export const SERVER: readonly KnownDifference[] = [
     at: 'outcome',
     ours: '"400 *Not an IP address*',
     stock: '"200"',
-    reason: 'The value is no address. 6.0 stores it and trusts no proxy.',
+    reason: 'The value is not an address. 6.0 stores it and trusts no proxy.',
   },
   {
     exchange: '*: GET *metadata*',
@@ -79,7 +79,7 @@ export const SERVER: readonly KnownDifference[] = [
     at: 'outcome',
     ours: '"400 Invalid images JSON"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and cuts the connection.',
+    reason: '6.0 crashes in the handler and drops the connection.',
   },
   {
     exchange: 'callers: GET metrics (*',

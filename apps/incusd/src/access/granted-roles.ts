@@ -50,7 +50,7 @@ export class GrantedRoles implements Authorizer {
     const what = type === 'server' ? 'the server' : `${name === '' ? 'every ' : ''}${type.replaceAll('_', ' ')}`;
     return new Fault(
       'forbidden',
-      `This takes the role ${quote(role)} on ${what}${name === '' || type === 'server' ? '' : ` ${quote(name)}`}${where}`,
+      `This needs the role ${quote(role)} on ${what}${name === '' || type === 'server' ? '' : ` ${quote(name)}`}${where}`,
     );
   }
 }

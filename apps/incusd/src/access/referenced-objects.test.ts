@@ -9,7 +9,7 @@ import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 const VOLUMES = '/1.0/storage-pools/pool/volumes/custom';
 const NONE = { type: 'none' };
 const disk = (source: string, more = {}) => ({ type: 'disk', pool: 'pool', source, path: `/${source}`, ...more });
-const takesVolume = (name: string): string => `This takes the role "operator" on storage volume "pool/custom/${name}" in project "default"`;
+const takesVolume = (name: string): string => `This needs the role "operator" on storage volume "pool/custom/${name}" in project "default"`;
 
 let slice: DaemonSlice;
 let address: string;
@@ -122,7 +122,7 @@ test('a copy takes the right to read the files of its source', async () => {
   const copy = (by: RoleHolder, source: string): Promise<string> =>
     by.errorOf('POST', '/1.0/instances?project=own', { name: 'copy', source: { type: 'copy', project: 'default', source } });
   for (const source of ['source', 'source/snap'])
-    expect(await copy(viewer, source)).toBe('This takes the role "user" on instance "source" in project "default"');
+    expect(await copy(viewer, source)).toBe('This needs the role "user" on instance "source" in project "default"');
   expect(await copy(user, 'source')).toBe('');
   for (const name of ['private', 'private/snap']) {
     const source = { type: 'copy', project: 'default', pool: 'pool', name };

@@ -54,7 +54,7 @@ test('everybody may do everything until there is a group; then nobody without on
   const own = await as('alice', 'POST', GROUPS, { name: 'mine' });
   expect(own).toMatchObject({ status: 412, error: expect.stringContaining('would remove your own access') });
   await group('ops', ['oidc/bob@example.org'], { role: 'admin', type: 'server' });
-  expect((await as('alice', 'GET', '/1.0/projects/web')).error).toBe('This takes the role "viewer" on project "web"');
+  expect((await as('alice', 'GET', '/1.0/projects/web')).error).toBe('This needs the role "viewer" on project "web"');
   expect(await names('alice', '/1.0/projects?recursion=1')).toEqual([]);
   expect((await as('bob', 'GET', '/1.0/projects/web')).status).toBe(200);
   // Also when it is gone again.

@@ -214,7 +214,7 @@ test('a caller sees its claims, and why it lacks a right', async () => {
   });
   expect((await self(headers, '?entitlement=can_exec&object=instance/db')).check).toEqual({
     allowed: false,
-    reason: 'This takes the role "user" on instance "db" in project "default"',
+    reason: 'This needs the role "user" on instance "db" in project "default"',
   });
   for (const query of ['entitlement=can_exec&object=server', 'entitlement=can_view&object=constructor'])
     expect((await ask(headers, `?${query}`)).status).toBe(400);
