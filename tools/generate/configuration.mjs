@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { configurationMetadata } from '../../apps/incusd/dist/metadata/config-metadata.js';
 import { networkTypes } from '../../libs/drivers/dist/network/registry.js';
+import { STORAGE_DRIVERS } from '../../libs/drivers/dist/storage/registry.js';
 
 /**
  * @typedef {ReturnType<typeof configurationMetadata>['configs'][string][string]} Group
@@ -14,6 +15,8 @@ import { networkTypes } from '../../libs/drivers/dist/network/registry.js';
 
 const root = join(import.meta.dirname, '../..');
 const { configs } = configurationMetadata();
+/** The sections of `dir` come first, and explain what all drivers have in common. */
+const otherDrivers = [...STORAGE_DRIVERS.values()].filter(({ name }) => name !== 'dir');
 
 /** @type {Record<string, string>} */
 const COMMANDS = {
@@ -43,12 +46,11 @@ const SECTIONS = [
   ...networkTypes().map(({ name, title }) => /** @type {Section} */ ([title, `network_${name}`, ''])),
   ['Network zones', 'network_zone', ''],
   ['Storage pools: dir', 'storage_dir', 'Keys that begin with `volume.` are defaults for new volumes.'],
-  ['Storage pools: btrfs', 'storage_btrfs', ''],
-  ['Storage pools: zfs', 'storage_zfs', ''],
-  ['Storage pools: lvm', 'storage_lvm', ''],
+  ...otherDrivers.map(({ name }) => /** @type {Section} */ ([`Storage pools: ${name}`, `storage_${name}`, ''])),
   ['Custom volumes', 'storage_volume_dir', 'The same for all storage drivers. Some have more:'],
-  ['Custom volumes: zfs', 'storage_volume_zfs', ''],
-  ['Custom volumes: lvm', 'storage_volume_lvm', ''],
+  ...otherDrivers
+    .filter(({ volumeKeys }) => Object.keys(volumeKeys.rules).length > 0)
+    .map(({ name }) => /** @type {Section} */ ([`Custom volumes: ${name}`, `storage_volume_${name}`, ''])),
   ['Projects', 'project', 'Restrictions apply while `restricted` is `true`.'],
   ['Cluster members', 'cluster', ''],
   ['Cluster groups', 'cluster_group', 'See [CPU models](vm-cpus.md#cpu-models).'],
@@ -90,7 +92,7 @@ function section([title, entity, note]) {
   return [`## ${title}`, `${command}${note}`.trim(), ...parts].filter((part) => part !== '').join('\n\n');
 }
 
-const shown = new Set([...SECTIONS.map(([, entity]) => entity), 'storage_volume_btrfs']);
+const shown = new Set([...SECTIONS.map(([, entity]) => entity), ...otherDrivers.map(({ name }) => `storage_volume_${name}`)]);
 const forgotten = Object.keys(configs).filter((entity) => !shown.has(entity));
 if (forgotten.length > 0) throw new Error(`tools/generate/configuration.mjs has no section for ${forgotten.join(', ')}`);
 
