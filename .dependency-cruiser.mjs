@@ -24,9 +24,9 @@ const orders = {
   'apps/incusd/src/cluster': 'log members groups join peers recovery',
   'apps/incusd/src/instances': `core id-maps devices admission spec placement guest listing intents lifecycle update create rebuild
     backups snapshots migration startup recover logs access console exec files metadata nbd nvram debug publish`,
-  'apps/incusd/src/instances/devices': 'host disk nic proxy',
+  'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
-    leases dns zones bgp listing lifecycle`,
+    nics leases dns zones bgp listing lifecycle`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
   'libs/client/src': 'resources web simplestreams',

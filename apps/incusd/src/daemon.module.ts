@@ -18,7 +18,7 @@ import { HealingModule } from './healing/healing.module.js';
 import { IdentityModule } from './identity/identity.module.js';
 import { type Logins, LoginsOf } from './identity/logins.js';
 import { ImagesApiModule } from './images/images-api.module.js';
-import { InstancePortsModule } from './instances/instance-ports.module.js';
+import { AttachedDisksModule } from './instances/attached-disks.module.js';
 import { InstancesModule } from './instances/instances.module.js';
 import { PublishModule } from './instances/publish/publish.module.js';
 import { type Lifecycle, LifecycleOf } from './lifecycle.js';
@@ -107,7 +107,7 @@ export const FEATURES = [
   NetworksModule,
   NetworkAclsModule,
   InstancesModule,
-  InstancePortsModule,
+  AttachedDisksModule,
   PublishModule,
   GuestApiModule,
   MetricsModule,

@@ -19,7 +19,7 @@ import { queryOf } from '../http/request.js';
 import { withoutUpgrade } from '../http/upgrades.js';
 import { type GuestEvent, GuestEvents } from '../instances/guest/guest-events.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
-import { hasGuestApi } from '../instances/core/instance-spec.js';
+import { hasGuestApi } from '../instances/core/security-keys.js';
 import { Log } from '../log.js';
 import { GuestAllowances } from './guest-allowance.js';
 import { GuestApiService, notAuthorized } from './guest-api.service.js';

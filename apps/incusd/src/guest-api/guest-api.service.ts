@@ -8,7 +8,7 @@ import { Settings } from '../config/settings.js';
 import { inOrder } from '../instances/guest/guest-events.js';
 import { eventOf } from '../instances/core/instance-events.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
-import { hasGuestApi } from '../instances/core/instance-spec.js';
+import { hasGuestApi } from '../instances/core/security-keys.js';
 import { READY_KEY } from '../instances/spec/volatile-keys.js';
 import { StoreOf } from '../store.port.js';
 

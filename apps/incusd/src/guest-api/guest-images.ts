@@ -9,7 +9,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { ImageExportService, typeHeader } from '../images/image-export.service.js';
 import { answerWithFile } from '../http/file-reply.js';
-import { hasGuestApi } from '../instances/core/instance-spec.js';
+import { hasGuestApi } from '../instances/core/security-keys.js';
 import { StoreOf } from '../store.port.js';
 import { notAuthorized } from './guest-api.service.js';
 

@@ -14,7 +14,7 @@ import { everyRound } from '../member/rounds.js';
 import { MovableInstances } from '../evacuation/movable-instances.js';
 import { PlanRunner } from '../evacuation/plan-runner.js';
 import { lifecycleEvent } from '../events/event-hub.js';
-import { rootPool } from '../instances/core/instance-spec.js';
+import { rootPool } from '../instances/core/device-selectors.js';
 import { Log } from '../log.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';

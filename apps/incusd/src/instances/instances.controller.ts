@@ -29,7 +29,9 @@ import { accepted, acceptedElsewhere, checkIfMatch, type Reply, sync, syncText }
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { BackupImportService } from './backups/backup-import.service.js';
-import { InstanceChangeService, putOf } from './update/instance-change.service.js';
+import { InstanceDeleteService } from './update/instance-delete.service.js';
+import { InstanceUpdateService } from './update/instance-update.service.js';
+import { putOf } from './update/edited-instance.js';
 import { InstanceCopyService } from './migration/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
@@ -48,7 +50,8 @@ export class InstancesController {
     @Inject(InstanceCreateService) private readonly creation: InstanceCreateService,
     @Inject(InstancePlacement) private readonly placement: InstancePlacement,
     @Inject(InstanceCopyService) private readonly copying: InstanceCopyService,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(InstanceUpdateService) private readonly updates: InstanceUpdateService,
+    @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
     @Inject(PowerOperations) private readonly power: PowerOperations,
     @Inject(SnapshotRestoreService) private readonly restoring: SnapshotRestoreService,
     @Inject(MemberCopies) private readonly memberCopies: MemberCopies,
@@ -113,14 +116,14 @@ export class InstancesController {
     checkIfMatch(request, etagOf(record));
     const snapshot = put.restore ?? '';
     if (snapshot !== '') return this.restore(caller, record, put);
-    await this.changes.check(record, put);
+    await this.updates.check(record, put);
     const operation = this.operations.begin(caller, {
       description: 'Updating instance',
       project: record.project,
       resources: this.resources(record),
       // The reply has been sent, so the operation carries the warning.
       run: (running) =>
-        this.changes.update({ ...caller, warn: (text) => running.updateMetadata({ x_warning: text }) }, name, (current) => {
+        this.updates.update({ ...caller, warn: (text) => running.updateMetadata({ x_warning: text }) }, name, (current) => {
           // Again: of several that were accepted at the same time only one is based on what is there.
           checkIfMatch(request, etagOf(current));
           return put;
@@ -141,7 +144,7 @@ export class InstancesController {
       checkIfMatch(request, etagOf(current));
       return mergePatch(putOf(current), patch);
     };
-    await this.changes.update(caller, name, change, { announce: 'anonymously' });
+    await this.updates.update(caller, name, change, { announce: 'anonymously' });
     return sync();
   }
 
@@ -171,12 +174,12 @@ export class InstancesController {
   @Delete(':name')
   async remove(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
     const record = await this.instances.record(caller, name);
-    this.changes.checkDelete(record);
+    this.deletes.check(record);
     const operation = this.operations.begin(caller, {
       description: 'Deleting instance',
       project: record.project,
       resources: this.resources(record),
-      run: () => this.changes.remove(caller, record),
+      run: () => this.deletes.remove(caller, record),
     });
     return accepted(operation);
   }

@@ -1,4 +1,11 @@
-import { Module } from '@nestjs/common';
+import { Inject, Module } from '@nestjs/common';
+import { NetworkAclsModule } from '../networks/acls/network-acls.module.js';
+import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
+import { InstanceDevices } from './devices/instance-devices.js';
+import { InstanceDeleteService } from './update/instance-delete.service.js';
+import { InstanceRenameService } from './update/instance-rename.service.js';
+import { InstanceUpdateService } from './update/instance-update.service.js';
+import { LiveUpdate } from './update/live-update.service.js';
 import { DriversModule } from '../drivers/drivers.module.js';
 import { ImagesModule } from '../images/images.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
@@ -25,11 +32,8 @@ import { InstanceFilesController } from './files/instance-files.controller.js';
 import { InstanceFiles } from './files/instance-files.js';
 import { GuestEvents } from './guest/guest-events.js';
 import { DeviceMonitor } from './update/device-monitor.js';
-import { DiskSpecs } from './devices/disk/disk-specs.js';
-import { HostSources } from './devices/host/host-sources.js';
 import { ImageDisks } from './create/image-disks.service.js';
 import { IdMaps } from './id-maps/id-maps.js';
-import { InstanceChangeService } from './update/instance-change.service.js';
 import { InstanceCopyService } from './migration/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { RemoteInstancesController } from './remote-instances.controller.js';
@@ -94,7 +98,6 @@ import { ScheduledStartupSnapshots } from './snapshots/startup-snapshots.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 import { StartupSnapshots } from './core/startup-snapshots.port.js';
 import { SavedMemory } from './guest/saved-state.js';
-import { NicSpecs } from './devices/nic/nic-specs.js';
 import { SpecBuilder } from './spec/spec-builder.js';
 import { BitmapsController } from './nbd/bitmaps.controller.js';
 import { BitmapsService } from './nbd/bitmaps.service.js';
@@ -108,7 +111,7 @@ import { GuestProblems } from './guest/guest-problems.js';
 import { LostDisksService } from './guest/lost-disks.service.js';
 
 @Module({
-  imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule],
+  imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
   controllers: [
     RecoverController,
     RemoteInstancesController,
@@ -148,7 +151,10 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     IdMaps,
     InstanceBackupKind,
     InstanceBackupsService,
-    InstanceChangeService,
+    InstanceUpdateService,
+    InstanceRenameService,
+    InstanceDeleteService,
+    LiveUpdate,
     InstanceCopyService,
     InstanceCreateService,
     InstanceLogs,
@@ -182,12 +188,10 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     HostPreparation,
     StartChecks,
     StartRecords,
-    DiskSpecs,
     DiskSizes,
     Balloons,
     GuestProblems,
     LostDisksService,
-    HostSources,
     DeviceMonitor,
     InstanceProfileUsers,
     InstanceRecovery,
@@ -207,11 +211,11 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     InstancePlaces,
     SnapshotRestoreService,
     SavedMemory,
-    NicSpecs,
+    InstanceDevices,
     SpecBuilder,
     { provide: StartupSnapshots.token, useClass: ScheduledStartupSnapshots },
     { provide: InstanceMover.token, useExisting: InstanceMoves },
-    { provide: EphemeralRemover.token, useExisting: InstanceChangeService },
+    { provide: EphemeralRemover.token, useExisting: InstanceDeleteService },
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
@@ -241,4 +245,8 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     MoveReception,
   ],
 })
-export class InstancesModule {}
+export class InstancesModule {
+  constructor(@Inject(NetworkAclsService) acls: NetworkAclsService, @Inject(InstanceAclsReconciler) nics: InstanceAclsReconciler) {
+    acls.addEnforcer(nics);
+  }
+}

@@ -1,6 +1,6 @@
 import { GROUP_CONFIG_TEXTS } from '@incus/api/cluster/cluster-group-config.js';
-import { deviceRules, type DeviceKind } from '@incus/api/devices/device-config-keys.js';
-import { DEVICE_TEXTS } from '@incus/api/devices/device-config-texts.js';
+import { DEVICE_KINDS, type DeviceKind } from '@incus/api/devices/device-kinds.js';
+import { supportedKinds, unsupportedOptions } from '../instances/devices/device-rules.js';
 import {
   INSTANCE_CONFIG_KEYS,
   type InstanceConfigKey,
@@ -19,7 +19,7 @@ import { POOL_TEXTS, VOLUME_TEXTS } from '@incus/drivers/storage/config/volume-t
 import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { MEMBER_CONFIG_CHECKS, MEMBER_CONFIG_TEXTS } from '../cluster/members/member-config.js';
-import { isSupportedKey, SUPPORTED_DEVICES, UNSUPPORTED_OPTIONS } from '../instances/admission/config-checks.js';
+import { isSupportedKey } from '../instances/admission/config-checks.js';
 import { ZONE_CHECKS, ZONE_PEER_CHECKS, ZONE_TEXTS } from '../networks/zones/zone-checks.js';
 import { PROJECT_CONFIG_CHECKS } from '../projects/project-config.js';
 import { PROJECT_TEXTS } from '../projects/project-texts.js';
@@ -39,8 +39,8 @@ export function configurationMetadata(): MetadataConfiguration {
     cluster: grouped(() => 'cluster', described({ ...MEMBER_CONFIG_CHECKS, ...USER_CHECKS }, { ...MEMBER_CONFIG_TEXTS, ...USER_KEYS })),
     cluster_group: grouped(() => 'common', clusterGroup()),
     devices: Object.fromEntries(
-      [...new Set([...SUPPORTED_DEVICES.container, ...SUPPORTED_DEVICES['virtual-machine']])]
-        .filter((kind) => kind !== 'none')
+      (Object.keys(DEVICE_KINDS) as DeviceKind[])
+        .filter((kind) => kind !== 'none' && instanceTypesOf(kind).length > 0)
         .map((kind) => [DEVICE_NAMES[kind] ?? kind, { keys: device(kind) }]),
     ),
     instance: grouped(instanceGroup, instance()),
@@ -167,14 +167,16 @@ const DEVICE_NAMES: Readonly<Partial<Record<DeviceKind, string>>> = {
 /** Options that containers accept and do not need. */
 const OF_MACHINES = new Set(['boot.priority', 'io.bus', 'io.cache', 'io.threads']);
 
+const instanceTypesOf = (kind: DeviceKind) => (['container', 'virtual-machine'] as const).filter((type) => supportedKinds(type).has(kind));
+
 function device(kind: DeviceKind): MetadataConfig[string][string]['keys'] {
-  const types = (['container', 'virtual-machine'] as const).filter((type) => SUPPORTED_DEVICES[type].has(kind));
-  const typesWith = (name: string): readonly string[] => types.filter((type) => UNSUPPORTED_OPTIONS[type][kind]?.includes(name) !== true);
-  const options = types.flatMap((type) => Object.entries(deviceRules(kind, type))).filter(([name]) => typesWith(name).length > 0);
+  const types = instanceTypesOf(kind);
+  const typesWith = (name: string): readonly string[] => types.filter((type) => unsupportedOptions(type)[kind]?.includes(name) !== true);
+  const options = types.flatMap((type) => Object.entries(DEVICE_KINDS[kind].rules(type))).filter(([name]) => typesWith(name).length > 0);
   const more: Checks = kind === 'disk' ? { 'initial.*': anything } : {};
   const condition = (name: string): Facts =>
     conditionFor(typesWith(name).length < types.length || OF_MACHINES.has(name) ? 'virtual-machine' : 'any');
-  return described({ ...Object.fromEntries(options), ...more }, DEVICE_TEXTS[kind] ?? {}, condition).map(([name, key]) => ({
+  return described({ ...Object.fromEntries(options), ...more }, DEVICE_KINDS[kind].texts, condition).map(([name, key]) => ({
     [name]: key,
   }));
 }

@@ -1,13 +1,8 @@
-import { DEVICE_INSTANCE_TYPES, type DeviceKind } from '@incus/api/devices/device-config-keys.js';
+import { DEVICE_KINDS, type DeviceKind } from '@incus/api/devices/device-kinds.js';
 import { INSTANCE_CONFIG_KEYS } from '@incus/api/instances/instance-config-keys.js';
 import { UNBUILT } from '@incus/drivers/network/bridge/bridge-rules.js';
-import {
-  isSupportedKey,
-  SUPPORTED_DEVICES,
-  UNSUPPORTED_KEYS_OF_CONTAINERS,
-  UNSUPPORTED_OPTIONS,
-  UNSUPPORTED_VALUES_OF_CONTAINERS,
-} from '../instances/admission/config-checks.js';
+import { isSupportedKey, UNSUPPORTED_KEYS_OF_CONTAINERS, UNSUPPORTED_VALUES_OF_CONTAINERS } from '../instances/admission/config-checks.js';
+import { supportedKinds, unsupportedOptions } from '../instances/devices/device-rules.js';
 import { ABSENT } from '../server/server.service.js';
 import { UNIMPLEMENTED } from '../storage/storage-drivers.js';
 
@@ -33,8 +28,8 @@ export function missingSettings(): Readonly<Record<string, readonly string[]>> {
 }
 
 function missingDevices(type: (typeof INSTANCE_TYPES)[number][0]): string[] {
-  const kinds = (Object.keys(DEVICE_INSTANCE_TYPES) as DeviceKind[]).filter((kind) => DEVICE_INSTANCE_TYPES[kind].includes(type));
+  const kinds = (Object.keys(DEVICE_KINDS) as DeviceKind[]).filter((kind) => DEVICE_KINDS[kind].instanceTypes.includes(type));
   return kinds.flatMap((kind) =>
-    SUPPORTED_DEVICES[type].has(kind) ? (UNSUPPORTED_OPTIONS[type][kind] ?? []).map((option) => `${kind}: ${option}`) : [kind],
+    supportedKinds(type).has(kind) ? (unsupportedOptions(type)[kind] ?? []).map((option) => `${kind}: ${option}`) : [kind],
   );
 }

@@ -52,8 +52,8 @@ import { NetworkRenameService } from './lifecycle/network-rename.service.js';
 import { NetworkUpdateService } from './lifecycle/network-update.service.js';
 import { OverlayRepair } from './ovn/overlay-repair.js';
 import { StandaloneNetworks } from './lifecycle/standalone-networks.service.js';
-import { NicAttachments } from './nic-attachments.port.js';
-import { NicAttachmentsService } from './nic-attachments.service.js';
+import { NetworkNics } from './core/network-nics.js';
+import { NicAttachments } from './nics/nic-attachments.service.js';
 import { UnmanagedInterfaces } from './listing/unmanaged-interfaces.js';
 import { StoredNetworks } from './ovn/stored-networks.js';
 import { UplinkWatch } from './watches/uplink-watch.js';
@@ -156,9 +156,9 @@ export const networkDriversProvider = {
     NetworkUpdateService,
     OverlayRepair,
     StandaloneNetworks,
-    NicAttachmentsService,
-    { provide: NicAttachments.token, useExisting: NicAttachmentsService },
+    NetworkNics,
+    NicAttachments,
   ],
-  exports: [NetworksHere, UplinkWatch, BgpSpeaker, DnsServer, ForwardingWatch, OverlayReconciler, NetworksReconciler, NicAttachments.token],
+  exports: [NetworksHere, UplinkWatch, BgpSpeaker, DnsServer, ForwardingWatch, OverlayReconciler, NetworksReconciler, NicAttachments],
 })
 export class NetworksModule {}

@@ -1,4 +1,4 @@
-/** Options of every device kind of 6.0, as data. Rules that look at more than one option are in device-config.ts. */
+/** The options of each device kind, with a check for each value. Rules that compare several options are in the `*-checks.ts` files. */
 
 import { messageOf } from '@incus/base/fault.js';
 import { diskRatesError } from './disk-limits.js';
@@ -33,61 +33,8 @@ import {
   required,
 } from '../values/value-checks.js';
 
-/** What a device is, once `nictype`, `gputype` and the network it names are taken into account. */
-export type DeviceKind =
-  | 'none'
-  | 'disk'
-  | 'nic-bridged'
-  | 'nic-p2p'
-  | 'nic-macvlan'
-  | 'nic-physical'
-  | 'nic-ipvlan'
-  | 'nic-routed'
-  | 'nic-sriov'
-  | 'nic-ovn'
-  | 'gpu-physical'
-  | 'gpu-mdev'
-  | 'gpu-mig'
-  | 'gpu-sriov'
-  | 'infiniband-physical'
-  | 'infiniband-sriov'
-  | 'pci'
-  | 'proxy'
-  | 'tpm'
-  | 'unix-block'
-  | 'unix-char'
-  | 'unix-hotplug'
-  | 'usb';
-
 /** Checks by option; an option without one is unknown. The check sees the empty text when the option is not set. */
 export type DeviceRules = Readonly<Record<string, Check>>;
-
-/** Instance types a kind works on. A profile may hold any. */
-export const DEVICE_INSTANCE_TYPES: Readonly<Record<DeviceKind, readonly InstanceTypeName[]>> = {
-  none: ['container', 'virtual-machine'],
-  disk: ['container', 'virtual-machine'],
-  'nic-bridged': ['container', 'virtual-machine'],
-  'nic-p2p': ['container', 'virtual-machine'],
-  'nic-macvlan': ['container', 'virtual-machine'],
-  'nic-physical': ['container', 'virtual-machine'],
-  'nic-ipvlan': ['container'],
-  'nic-routed': ['container', 'virtual-machine'],
-  'nic-sriov': ['container', 'virtual-machine'],
-  'nic-ovn': ['container', 'virtual-machine'],
-  'gpu-physical': ['container', 'virtual-machine'],
-  'gpu-mdev': ['virtual-machine'],
-  'gpu-mig': ['container'],
-  'gpu-sriov': ['virtual-machine'],
-  'infiniband-physical': ['container', 'virtual-machine'],
-  'infiniband-sriov': ['container', 'virtual-machine'],
-  pci: ['virtual-machine'],
-  proxy: ['container', 'virtual-machine'],
-  tpm: ['container', 'virtual-machine'],
-  'unix-block': ['container'],
-  'unix-char': ['container'],
-  'unix-hotplug': ['container'],
-  usb: ['container', 'virtual-machine'],
-};
 
 const deviceId: Check = (value) => (/^[0-9a-f]{4}$/.test(value) ? undefined : 'Invalid value, must be four lower case hex characters');
 
@@ -187,6 +134,8 @@ const NIC_CHECKS = {
   vrf: oneLine,
 } satisfies Record<string, Check>;
 
+export type NicKind = `nic-${'bridged' | 'p2p' | 'macvlan' | 'physical' | 'ipvlan' | 'routed' | 'sriov' | 'ovn'}`;
+
 type NicOption = keyof typeof NIC_CHECKS;
 
 const LIMITS: readonly NicOption[] = ['limits.egress', 'limits.ingress', 'limits.max', 'limits.priority'];
@@ -198,8 +147,8 @@ const ACLS: readonly NicOption[] = [
   'security.acls.default.ingress.logged',
 ];
 
-/** Options of each kind of network card. `network` and `parent` are required where device-config.ts says so. */
-const NIC_OPTIONS: Readonly<Record<Extract<DeviceKind, `nic-${string}`>, readonly NicOption[]>> = {
+/** Options of each kind of network card. `network` and `parent` are required where nic-checks.ts says so. */
+const NIC_OPTIONS: Readonly<Record<NicKind, readonly NicOption[]>> = {
   'nic-bridged': [
     ...LIMITS,
     ...ACLS,
@@ -306,7 +255,7 @@ const ovnRate: Check = (value) => {
 };
 
 /** Where a kind reads an option otherwise than the others do. */
-const NIC_OVERRIDES: Readonly<Partial<Record<DeviceKind, DeviceRules>>> = {
+const NIC_OVERRIDES: Readonly<Partial<Record<NicKind, DeviceRules>>> = {
   'nic-bridged': {
     'ipv4.address': optional(addressOrNone(isIpv4)),
     'ipv6.address': optional(addressOrNone(isIpv6)),
@@ -340,10 +289,15 @@ const NIC_OVERRIDES: Readonly<Partial<Record<DeviceKind, DeviceRules>>> = {
   },
 };
 
-const GPU_RULES: DeviceRules = { id: oneLine, pci: optional(pciAddress), productid: optional(deviceId), vendorid: optional(deviceId) };
+export const GPU_RULES: DeviceRules = {
+  id: oneLine,
+  pci: optional(pciAddress),
+  productid: optional(deviceId),
+  vendorid: optional(deviceId),
+};
 const OWNER_RULES: DeviceRules = { gid: optional(unixId), mode: optional(octalMode), uid: optional(unixId) };
 const MATCH_RULES: DeviceRules = { productid: optional(deviceId), required: optional(isBool), vendorid: optional(deviceId) };
-const UNIX_RULES: DeviceRules = {
+export const UNIX_RULES: DeviceRules = {
   ...OWNER_RULES,
   major: optional(unixDeviceNumber),
   minor: optional(unixDeviceNumber),
@@ -360,14 +314,14 @@ const infinibandMac: Check = (value) =>
     ? undefined
     : 'Invalid value, must be either 8 or 20 bytes of hex separated by colons';
 
-const INFINIBAND_RULES: DeviceRules = {
+export const INFINIBAND_RULES: DeviceRules = {
   hwaddr: optional(infinibandMac),
   mtu: optional(isMtu),
   name: optional(isInterfaceName),
   parent: required(oneLine),
 };
 
-const PROXY_RULES: DeviceRules = {
+export const PROXY_RULES: DeviceRules = {
   bind: optional(proxyBind),
   connect: proxyAddressError,
   gid: optional(unixId),
@@ -380,58 +334,34 @@ const PROXY_RULES: DeviceRules = {
   uid: optional(unixId),
 };
 
-/**
- * Options and their checks.
- *
- * @param instanceType Empty for a profile.
- */
-export function deviceRules(kind: DeviceKind, instanceType: InstanceTypeName): DeviceRules {
-  switch (kind) {
-    case 'none':
-      return {};
-    case 'disk':
-      return DISK_RULES;
-    case 'gpu-physical':
-      return instanceType === 'virtual-machine' ? GPU_RULES : { ...GPU_RULES, ...OWNER_RULES };
-    case 'gpu-mdev':
-      return { ...GPU_RULES, mdev: required(oneLine) };
-    case 'gpu-mig': {
-      const migUuid: Check = (value) => isUuid(value.replace(/^MIG-/, ''));
-      return { ...GPU_RULES, 'mig.ci': optional(isUint8), 'mig.gi': optional(isUint8), 'mig.uuid': optional(migUuid) };
-    }
-    case 'gpu-sriov':
-      return GPU_RULES;
-    case 'infiniband-physical':
-    case 'infiniband-sriov':
-      return INFINIBAND_RULES;
-    case 'pci':
-      return { address: pciAddress };
-    case 'proxy':
-      return PROXY_RULES;
-    case 'tpm': {
-      const path = instanceType === 'container' ? required(oneLine) : oneLine;
-      return { path, pathrm: path };
-    }
-    case 'unix-block':
-    case 'unix-char':
-      return UNIX_RULES;
-    case 'unix-hotplug':
-      return { ...OWNER_RULES, ...MATCH_RULES };
-    case 'usb':
-      return {
-        ...OWNER_RULES,
-        ...MATCH_RULES,
-        attached: optional(isBool),
-        busnum: optional(isUint32),
-        devnum: optional(isUint32),
-        serial: anything,
-      };
-    default:
-      return nicRules(kind, instanceType);
-  }
+const migUuid: Check = (value) => isUuid(value.replace(/^MIG-/, ''));
+
+export const GPU_MDEV_RULES: DeviceRules = { ...GPU_RULES, mdev: required(oneLine) };
+export const GPU_MIG_RULES: DeviceRules = {
+  ...GPU_RULES,
+  'mig.ci': optional(isUint8),
+  'mig.gi': optional(isUint8),
+  'mig.uuid': optional(migUuid),
+};
+export const PCI_RULES: DeviceRules = { address: pciAddress };
+export const UNIX_HOTPLUG_RULES: DeviceRules = { ...OWNER_RULES, ...MATCH_RULES };
+export const USB_RULES: DeviceRules = {
+  ...UNIX_HOTPLUG_RULES,
+  attached: optional(isBool),
+  busnum: optional(isUint32),
+  devnum: optional(isUint32),
+  serial: anything,
+};
+
+export const physicalGpuRules = (instanceType: InstanceTypeName): DeviceRules =>
+  instanceType === 'virtual-machine' ? GPU_RULES : { ...GPU_RULES, ...OWNER_RULES };
+
+export function tpmRules(instanceType: InstanceTypeName): DeviceRules {
+  const path = instanceType === 'container' ? required(oneLine) : oneLine;
+  return { path, pathrm: path };
 }
 
-function nicRules(kind: keyof typeof NIC_OPTIONS, instanceType: InstanceTypeName): DeviceRules {
+export function nicRules(kind: NicKind, instanceType: InstanceTypeName): DeviceRules {
   const rules: Record<string, Check> = { attached: optional(isBool) };
   const hasCable = NIC_OPTIONS[kind].includes('host_name') || (kind === 'nic-macvlan' && instanceType !== 'container');
   if (hasCable) rules['connected'] = optional(isBool);

@@ -1,8 +1,7 @@
-import type { DeviceKind } from './device-config-keys.js';
 import type { KeyTexts } from '../values/key-text.js';
 
 /** What each option of a device does. Undefined: it is accepted, but what it asks for is not built. */
-const DISK: KeyTexts = {
+export const DISK_TEXTS: KeyTexts = {
   attached: ['Whether the disk is attached. A CD-ROM that the guest ejects gets `false`.', '`true`'],
   wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`1` for the root disk, else `0`'],
@@ -33,7 +32,7 @@ const DISK: KeyTexts = {
   source: ['What is mounted: a path of the host, or a volume of `pool`, optionally followed by a path in it.'],
 };
 
-const NIC: KeyTexts = {
+export const NIC_TEXTS: KeyTexts = {
   attached: ['Whether the NIC is attached. A detached NIC keeps its addresses.', '`true`'],
   connected: ['Link state of the NIC; `false` acts like an unplugged cable.', '`true`'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`0`'],
@@ -84,16 +83,16 @@ const routed = (version: 4 | 6, host: string): KeyTexts => ({
   [`ipv${version}.neighbor_probe`]: ['Checks before a start that the address is not in use on the parent network.', '`true`'],
 });
 
-const ROUTED: KeyTexts = {
-  ...NIC,
+export const ROUTED_TEXTS: KeyTexts = {
+  ...NIC_TEXTS,
   ...routed(4, '169.254.0.1'),
   ...routed(6, 'fe80::1'),
   parent: ['Interface of the host whose neighbours reach the instance.'],
   vrf: ['VRF of the host that the interface belongs to.'],
 };
 
-const IPVLAN: KeyTexts = {
-  ...ROUTED,
+export const IPVLAN_TEXTS: KeyTexts = {
+  ...ROUTED_TEXTS,
   'ipv4.gateway': ['Address of the gateway in mode `l2`.'],
   'ipv6.gateway': ['Address of the gateway in mode `l2`.'],
   mode: ['`l3s`: the host routes; `l2`: the instance is in the network of the parent.', '`l3s`'],
@@ -106,7 +105,7 @@ const OWNER: KeyTexts = {
   uid: ['User who owns the device in the container.', '`0`'],
 };
 
-const UNIX: KeyTexts = {
+export const UNIX_TEXTS: KeyTexts = {
   ...OWNER,
   major: ['Major number of the device.', 'that of the device on the host'],
   minor: ['Minor number of the device.', 'that of the device on the host'],
@@ -120,7 +119,7 @@ const MATCH: KeyTexts = {
   vendorid: ['Vendor ID of the device, four hex digits.'],
 };
 
-const USB: KeyTexts = {
+export const USB_TEXTS: KeyTexts = {
   ...OWNER,
   ...MATCH,
   attached: ['Whether the device is plugged in to the instance.', '`true`'],
@@ -130,7 +129,7 @@ const USB: KeyTexts = {
   serial: ['Serial number of the device.'],
 };
 
-const GPU: KeyTexts = {
+export const GPU_TEXTS: KeyTexts = {
   ...OWNER,
   ...MATCH,
   id: ['Number of the card, as in `/dev/dri/card0`.'],
@@ -138,14 +137,14 @@ const GPU: KeyTexts = {
   pci: ['PCI address of the card.'],
 };
 
-const INFINIBAND: KeyTexts = {
+export const INFINIBAND_TEXTS: KeyTexts = {
   hwaddr: ['New address of the interface: all 20 bytes, or the last 8.', 'as it is'],
   mtu: ['MTU of the interface.', 'as it is'],
   name: ['Name of the interface in the instance.', 'the next free one, such as `ib0`'],
   parent: ['InfiniBand interface of the host. With `nictype=sriov`, the instance gets a free virtual function.'],
 };
 
-const PROXY: KeyTexts = {
+export const PROXY_TEXTS: KeyTexts = {
   bind: ['Where connections are accepted: on the `host` or in the `instance`.', '`host`'],
   connect: ['Where connections are forwarded to: `tcp:127.0.0.1:80`, `udp:...` or `unix:/path`.'],
   gid: ['Group that owns the Unix socket of `listen`.', '`0`'],
@@ -161,33 +160,23 @@ const PROXY: KeyTexts = {
   uid: ['User who owns the Unix socket of `listen`.', '`0`'],
 };
 
-/** Texts for the kinds of devices that can be attached. */
-export const DEVICE_TEXTS: Readonly<Partial<Record<DeviceKind, KeyTexts>>> = {
-  none: {},
-  disk: DISK,
-  'nic-bridged': NIC,
-  'nic-macvlan': NIC,
-  'nic-ovn': {
-    ...NIC,
-    'ipv4.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
-    'ipv6.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
-    'limits.priority': ['Priority of the limits among the QoS rules of OVN, up to 32767.', '`100`'],
-  },
-  'nic-ipvlan': IPVLAN,
-  'nic-p2p': NIC,
-  'nic-physical': { ...NIC, parent: ['Host interface to pass through. It returns to the host when the instance stops.'] },
-  'nic-routed': ROUTED,
-  'nic-sriov': { ...NIC, parent: ['Interface of a card with SR-IOV. The instance gets a free virtual function.'] },
-  'gpu-mdev': GPU,
-  'gpu-physical': GPU,
-  'gpu-sriov': GPU,
-  'infiniband-physical': INFINIBAND,
-  'infiniband-sriov': INFINIBAND,
-  pci: { address: ['PCI address of the device, such as `0000:03:00.0`.'] },
-  proxy: PROXY,
-  tpm: { path: ['Has no effect on VMs.'], pathrm: ['Has no effect on VMs.'] },
-  'unix-block': UNIX,
-  'unix-char': UNIX,
-  'unix-hotplug': USB,
-  usb: USB,
+export const OVN_TEXTS: KeyTexts = {
+  ...NIC_TEXTS,
+  'ipv4.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
+  'ipv6.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
+  'limits.priority': ['Priority of the limits among the QoS rules of OVN, up to 32767.', '`100`'],
 };
+
+export const PHYSICAL_TEXTS: KeyTexts = {
+  ...NIC_TEXTS,
+  parent: ['Host interface to pass through. It returns to the host when the instance stops.'],
+};
+
+export const SRIOV_TEXTS: KeyTexts = {
+  ...NIC_TEXTS,
+  parent: ['Interface of a card with SR-IOV. The instance gets a free virtual function.'],
+};
+
+export const PCI_TEXTS: KeyTexts = { address: ['PCI address of the device, such as `0000:03:00.0`.'] };
+
+export const TPM_TEXTS: KeyTexts = { path: ['Has no effect on VMs.'], pathrm: ['Has no effect on VMs.'] };

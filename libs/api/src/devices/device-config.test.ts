@@ -1,8 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 
 import type { DevicesMap } from '../values/config-map.js';
-import type { DeviceKind } from './device-config-keys.js';
-import { type DeviceContext, validateDevices } from './device-config.js';
+import type { DeviceContext } from './device-context.js';
+import type { DeviceKind } from './device-kinds.js';
+import { validateDevices } from './device-config.js';
 import { deviceChanges, expandDevices, inStartOrder, liveDeviceOptions, rootDisk, withoutEmptyOptions } from './devices.js';
 
 const NETWORKS = {

@@ -1,10 +1,11 @@
 import { statSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom, invalid, messageOf, notImplemented } from '@incus/base/fault.js';
+import { invalid, messageOf, notImplemented } from '@incus/base/fault.js';
+import type { DeviceContext, NetworkFacts } from '@incus/api/devices/device-context.js';
+import { supportedKinds, unsupportedOptions, validateByType } from '../devices/device-rules.js';
+import { withErrorPrefix } from '../devices/validation-errors.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { type DeviceContext, type NetworkFacts, validateDevices } from '@incus/api/devices/device-config.js';
-import type { DeviceKind } from '@incus/api/devices/device-config-keys.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { validateDevices } from '@incus/api/devices/device-config.js';
 import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/instances/instance-config.js';
 import { changedValues } from '@incus/api/values/stored-values.js';
 import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
@@ -16,40 +17,14 @@ import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { namedAcls } from '../../networks/rules/named-acls.js';
-import { requireKnownPeers } from '../../networks/rules/peer-subjects.js';
-import { forwardInTheWay } from '../../networks/forwards/taken-addresses.js';
-import { requireExternalOfNic } from '../../networks/ovn/external-addresses.js';
 import { Settings } from '../../config/settings.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { requireKnownToMembers } from '../../member/newer-keys.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
-import { devicesOfType } from '../core/instance-spec.js';
 import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../store.port.js';
-import { requireUsableDiskSize, requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
-
-const ANY_INSTANCE: readonly DeviceKind[] = [
-  ...(['none', 'disk', 'proxy', 'usb', 'gpu-physical'] as const),
-  ...(['nic-bridged', 'nic-p2p', 'nic-macvlan', 'nic-ovn', 'nic-routed', 'nic-physical', 'nic-sriov'] as const),
-  ...(['infiniband-physical', 'infiniband-sriov'] as const),
-];
-
-/** What this daemon can attach to instances of each type. */
-export const SUPPORTED_DEVICES: Readonly<Record<InstanceType, ReadonlySet<DeviceKind>>> = {
-  container: new Set<DeviceKind>([...ANY_INSTANCE, 'nic-ipvlan', 'unix-char', 'unix-block', 'unix-hotplug']),
-  'virtual-machine': new Set<DeviceKind>([...ANY_INSTANCE, 'tpm', 'pci', 'gpu-sriov', 'gpu-mdev']),
-};
-
-type Options = NonNullable<DeviceContext['unsupportedOptions']>;
-const CEPH = ['ceph.cluster_name', 'ceph.user_name'];
-const UNSUPPORTED_NIC_OPTIONS: Options = { 'nic-ovn': ['acceleration'] };
-
-/** Options that would be ignored: refused, so that nobody relies on them. */
-export const UNSUPPORTED_OPTIONS: Readonly<Record<InstanceType, Options>> = {
-  container: { ...UNSUPPORTED_NIC_OPTIONS, disk: ['size.state', ...CEPH] },
-  'virtual-machine': { ...UNSUPPORTED_NIC_OPTIONS, disk: CEPH },
-};
+import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 
 /** Instance keys that would be ignored. They promise protection or a right. */
 const UNSUPPORTED_KEYS: readonly RegExp[] = [/^nvidia\./, /^security\.sev/, /^migration\.incremental\./];
@@ -119,7 +94,8 @@ export class ConfigChecks {
     refuseUnsupported(changedValues(parts.config, stored));
     requireUsableMemory('', parts.config, stored);
     validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
-    this.requireValidAcls(project, parts.devices, existing);
+    const request = { project, instance: undefined, devices: parts.devices, existing, held, isArriving: false };
+    this.store.readNow((view) => validateByType(view, request));
   }
 
   /** @throws Fault */
@@ -130,42 +106,16 @@ export class ConfigChecks {
 
   /** As {@link instance}, saying which of the two is invalid, as Incus does for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
-    naming('Invalid config', () => checkConfig(type, given, known));
-    naming('Invalid devices', () => this.devices(type, given, project, known));
+    withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
+    withErrorPrefix('Invalid devices', () => this.devices(type, given, project, known));
   }
 
   private devices(type: InstanceType, given: Layers, project: string, known: Known): void {
     const { devices: existing = {}, held = {}, hasSameDevices, isArriving = false } = known;
     if (hasSameDevices === true) return;
     validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing, stored: held, isArriving });
-    if (type === 'virtual-machine' && !isArriving)
-      for (const [name, disk] of devicesOfType(given.expanded.devices, 'disk'))
-        for (const key of ['size', 'size.state'])
-          if (disk[key] !== existing[name]?.[key])
-            naming(`Device validation failed for ${quote(name)}`, () => requireUsableDiskSize(key, disk[key]));
-    this.refuseForwarded(given.expanded.devices);
-    this.requireValidAcls(project, given.expanded.devices, existing);
-    for (const [device, nic] of devicesOfType(given.expanded.devices, 'nic'))
-      naming(`Device validation failed for ${quote(device)}`, () =>
-        this.store.readNow((view) => requireExternalOfNic(view, { project, instance: given.name, device }, nic, held[device])),
-      );
-  }
-
-  private requireValidAcls(project: string, devices: DevicesMap, existing: DevicesMap): void {
-    for (const [device, { 'security.acls': acls }] of devicesOfType(devices, 'nic'))
-      if (acls)
-        naming(`Device validation failed for ${quote(device)}`, () =>
-          this.store.readNow((view) =>
-            requireKnownPeers(view, effectiveProject(view, project, 'networks'), acls, existing[device]?.['security.acls']),
-          ),
-        );
-  }
-
-  private refuseForwarded(devices: DevicesMap): void {
-    for (const [name, device] of Object.entries(devices)) {
-      const address = this.store.readNow((view) => forwardInTheWay(view, device));
-      if (address !== undefined) throw invalid(`Listen address ${quote(address)} of device ${quote(name)} belongs to a network forward`);
-    }
+    const request = { project, instance: { name: given.name, type }, devices: given.expanded.devices, existing, held, isArriving };
+    this.store.readNow((view) => validateByType(view, request));
   }
 
   /** Every member has to know the keys and device options that are new in `parts`. @throws Fault `invalid` */
@@ -196,8 +146,8 @@ export class ConfigChecks {
       instanceType,
       project: 'default',
       // Profiles may hold devices of both types, and nothing in them has to be supported.
-      supported: SUPPORTED_DEVICES[instanceType || 'container'],
-      unsupportedOptions: UNSUPPORTED_OPTIONS[instanceType || 'container'],
+      supported: supportedKinds(instanceType || 'container'),
+      unsupportedOptions: unsupportedOptions(instanceType || 'container'),
       hostDevices: this.settings.paths.hostDevices,
       findNetwork: (name) => this.network(project, name),
       aclsError: (list, network) => this.aclsError(project, list, network?.type),
@@ -238,15 +188,6 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
   refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
   if (isArriving !== true) requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
-}
-
-function naming(wrong: string, check: () => void): void {
-  try {
-    check();
-  } catch (error) {
-    // What is not implemented is not wrong.
-    throw error instanceof Fault && error.kind === 'invalid' ? faultFrom(wrong, error) : error;
-  }
 }
 
 /** @param type Default: of any. */

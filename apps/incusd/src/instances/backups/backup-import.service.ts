@@ -24,7 +24,6 @@ import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import type { Operation } from '../../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
@@ -38,11 +37,13 @@ import { ConfigChecks } from '../admission/config-checks.js';
 import { InstancePlaces } from '../intents/instance-places.js';
 import { IdMaps } from '../id-maps/id-maps.js';
 import { eventOf } from '../core/instance-events.js';
-import { idmapJson, instanceKey, rootDisk } from '../core/instance-spec.js';
-import { followPorts, reserveAll } from '../devices/nic/nic-reservations.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
 import { withOwnIdentity } from '../core/own-identity.js';
 import { PendingNames } from '../core/pending-names.js';
-import { randomMac } from '../core/random-mac.js';
+import { randomMac } from '../devices/nic/random-mac.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import { LAYOUTS } from './instance-backup-kind.js';
 import { planRestore, refuseShifted, type Restored, typeOf } from './restore-plan.js';
@@ -73,7 +74,7 @@ export class BackupImportService {
     @Inject(PendingNames) private readonly names: PendingNames,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(Uploads) private readonly uploads: Uploads,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @MemberNameOf private readonly memberName: MemberName,
@@ -181,7 +182,7 @@ export class BackupImportService {
     };
     await this.places.creation(volume, async (undo) => {
       await this.unpack(plan, file, undo, signal);
-      await reserveAll(this.networks, nics, undo);
+      await this.devices.reserve(nics, undo);
       await this.store.transaction(async (tx) => {
         const instanceId = await insertInstance(tx, instance);
         for (const { profiles: _, ...snapshot } of snapshots) await insertInstanceSnapshot(tx, { ...snapshot, instanceId });
@@ -191,7 +192,7 @@ export class BackupImportService {
         for (const { name } of snapshots) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
       });
     });
-    await followPorts(this.networks, undefined, nics);
+    await this.devices.attach(nics);
   }
 
   private async unpack(plan: Plan, file: string, undo: Undo, signal: AbortSignal): Promise<void> {

@@ -4,7 +4,7 @@ import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { BackupFiles, type BackupPlace, instancePlace } from '../../volumes/backups/backup-files.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { instanceKey } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
 import { isOfInstance } from '../intents/snapshot-recovery.js';
 
 /** Backups of instances that were being renamed or deleted when the daemon died: they follow, as the instances' rows say. */

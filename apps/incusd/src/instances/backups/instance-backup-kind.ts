@@ -12,7 +12,7 @@ import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js
 import { packVolume } from '../../volumes/backups/volume-archive.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
-import { instanceKey } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { describeForBackup } from '../listing/backup-description.js';

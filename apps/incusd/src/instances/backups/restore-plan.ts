@@ -11,7 +11,8 @@ import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { staysStateful } from '../core/arriving-state.js';
-import { devicesOfType, missingVolatile, rootDisk } from '../core/instance-spec.js';
+import { devicesOfType, rootDisk } from '../core/device-selectors.js';
+import { missingVolatile } from '../devices/device-rules.js';
 import { adoptedConfig } from '../core/own-identity.js';
 
 interface ProfileContent {

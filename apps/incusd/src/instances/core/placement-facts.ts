@@ -11,7 +11,7 @@ import type { View } from '@incus/db/store/store.js';
 import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { devicesOfType } from './instance-spec.js';
+import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 
 /** The group that somebody placed an instance in: it stays in there when it moves by itself. */

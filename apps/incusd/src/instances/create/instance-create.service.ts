@@ -19,7 +19,6 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
@@ -30,10 +29,14 @@ import { withImageDefaults } from '../core/image-defaults.js';
 import { ImageDisks } from './image-disks.service.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstancePowerService } from '../lifecycle/instance-power.service.js';
-import { idmapJson, instanceKey, missingVolatile, rootDisk } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { missingVolatile } from '../devices/device-rules.js';
+import type { DeviceOwner } from '../devices/device-type.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
 import { PendingNames } from '../core/pending-names.js';
-import { followPorts, type NicOwner, reserveAll } from '../devices/nic/nic-reservations.js';
-import { randomMac } from '../core/random-mac.js';
+import { randomMac } from '../devices/nic/random-mac.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { unpackProgressOn } from './unpack-progress.js';
 import { admit, layered } from '../admission/instance-admission.js';
@@ -43,7 +46,7 @@ interface Plan {
   readonly instance: NewInstance;
   readonly volume: InstanceVolume;
   readonly volumeConfig: Readonly<Record<string, string>>;
-  readonly nics: NicOwner;
+  readonly nics: DeviceOwner;
   readonly image: SourceImage | undefined;
   readonly ownerUid: number;
   readonly start: boolean;
@@ -68,7 +71,7 @@ export class InstanceCreateService {
     @Inject(ImageDisks) private readonly imageDisks: ImageDisks,
     @ImageSource private readonly images: ImageSource,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @MemberNameOf private readonly memberName: MemberName,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
@@ -204,7 +207,7 @@ export class InstanceCreateService {
       return complete;
     });
     if (image !== undefined) await this.images.used(instance.project.name, image.fingerprint);
-    if (!plan.start) return followPorts(this.networks, undefined, plan.nics);
+    if (!plan.start) return this.devices.attach(plan.nics);
     const record = await this.store.read((view) => findInstance(view, instance.project.name, instance.name));
     if (record !== undefined)
       await this.power.apply(caller, record, { action: 'start', timeout: -1, force: false, stateful: false }, signal);
@@ -217,7 +220,7 @@ export class InstanceCreateService {
       await this.volumes.create({ ...volume, config }, files, plan.ownerUid, unpackProgressOn(operation), signal);
       undo.add('remove the volume', () => this.volumes.remove(volume));
       if (signal.aborted) throw new Fault('internal', 'Cancelled');
-      await reserveAll(this.networks, plan.nics, undo);
+      await this.devices.reserve(plan.nics, undo);
       await this.store.transaction(async (tx) => {
         await insertInstance(tx, instance);
         await this.volumes.insert(tx, volume, plan.volumeConfig);

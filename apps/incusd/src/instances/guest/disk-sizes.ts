@@ -18,7 +18,8 @@ import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { setDeviceOption } from '../devices/device-override.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { driverRef, rootDisk } from '../core/instance-spec.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { driverRef } from '../core/driver-ref.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
 const cannotGrow = ({ instance, device }: Attachment): Fault =>

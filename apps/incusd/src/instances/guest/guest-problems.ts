@@ -13,7 +13,8 @@ import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { devicesOfType, driverRef } from '../core/instance-spec.js';
+import { devicesOfType } from '../core/device-selectors.js';
+import { driverRef } from '../core/driver-ref.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Between two attempts to resume a VM whose storage failed, in milliseconds. */

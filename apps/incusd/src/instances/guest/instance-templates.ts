@@ -3,7 +3,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/template/templates.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { isPrivileged } from '../core/instance-spec.js';
+import { isPrivileged } from '../core/security-keys.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 

@@ -12,7 +12,8 @@ import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { setDeviceOption } from '../devices/device-override.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { attachedDisks, type DeviceEntry } from '../core/instance-spec.js';
+import type { DeviceEntry } from '../core/device-selectors.js';
+import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 

@@ -12,7 +12,8 @@ import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isMissing } from '@incus/drivers/host/if-present.js';
 import { mergeRawIdmap } from './id-map-merge.js';
-import { idmapOf, isPrivileged } from '../core/instance-spec.js';
+import { isPrivileged } from '../core/security-keys.js';
+import { idmapOf } from './id-map-json.js';
 import { type IdSpan, isolatedStart, ownSpan } from './isolated-ids.js';
 
 /** Used where /etc/subuid and /etc/subgid say nothing about root, as Incus does. */

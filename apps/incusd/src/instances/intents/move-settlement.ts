@@ -11,7 +11,7 @@ import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.j
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceKey } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Pause between two tries while the cluster cannot decide. */

@@ -8,7 +8,7 @@ import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-vol
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { completeSnapshot, type SnapshotPlaces } from '../../volumes/snapshots/interrupted-snapshot.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceKey } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** Notes about custom volumes and pools are completed by the storage feature. */

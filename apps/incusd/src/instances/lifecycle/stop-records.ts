@@ -7,7 +7,7 @@ import { StoreOf } from '../../store.port.js';
 import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { interfaces } from '../core/instance-spec.js';
+import { deviceKeysAfterStop } from '../devices/device-rules.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { READY_KEY } from '../spec/volatile-keys.js';
 
@@ -50,11 +50,10 @@ export class StopRecords {
     if (removal?.status === 'fulfilled') return this.store.transaction(async (tx) => tx.emit(event));
     await this.store.transaction(async (tx) => {
       if (findInstanceById(tx, instance.id)?.nodeId !== this.thisMember.id) return;
-      const nics = interfaces(instance.expandedDevices);
       patchInstanceConfig(tx, instance.id, {
         'volatile.last_state.power': how.startsAgain === true ? 'RUNNING' : 'STOPPED',
         [READY_KEY]: 'false',
-        ...Object.fromEntries(nics.map(([device]) => [`volatile.${device}.host_name`, ''])),
+        ...deviceKeysAfterStop(instance.expandedDevices),
       });
       tx.emit(event);
     });

@@ -5,18 +5,15 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { Log } from '../../log.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
+import { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { withLeasedAddresses } from '../devices/nic/leased-addresses.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { devicesOfType, rootDisk } from '../core/instance-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { reservation } from '../devices/nic/nic-reservations.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 
 const NO_MEMORY = { usage: 0, usage_peak: 0, total: 0, swap_usage: 0, swap_usage_peak: 0 };
-
-const macOf = ({ expandedConfig, expandedDevices }: InstanceRecord, device: string): string | undefined =>
-  expandedDevices[device]?.['hwaddr'] ?? expandedConfig[`volatile.${device}.hwaddr`];
 
 /** `GET /1.0/instances/{name}/state`. */
 @Injectable()
@@ -25,7 +22,7 @@ export class InstanceStateService {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(NicAttachments) private readonly networks: NicAttachments,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Log private readonly log: Log,
   ) {}
@@ -79,16 +76,7 @@ export class InstanceStateService {
     const network = found ?? {};
     const isTold = Object.values(network).some(({ addresses }) => addresses.length > 0);
     if (INSTANCE_TYPES[instance.type].sharesKernel || isTold) return network;
-    const nics = devicesOfType(instance.expandedDevices, 'nic');
-    const complete = Object.entries(network).map(async ([name, seen]) => {
-      const nic = nics.find(([device]) => macOf(instance, device) === seen.hwaddr);
-      const addresses =
-        nic === undefined
-          ? []
-          : await this.networks.leased(instance.project, nic[1], { ...reservation(instance, ...nic), hwaddr: seen.hwaddr });
-      return [name, { ...seen, addresses }] as const;
-    });
-    return Object.fromEntries(await Promise.all(complete));
+    return withLeasedAddresses(this.networks, instance, network);
   }
 
   private async disk(instance: InstanceRecord): Promise<Record<string, InstanceStateDisk>> {

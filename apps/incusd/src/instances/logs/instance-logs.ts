@@ -7,7 +7,8 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { driverRef, instanceKey } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { driverRef } from '../core/driver-ref.js';
 
 /** Which of the driver's files are shown. */
 const LOG_NAME = /^(?:lxc\.log|qemu\.log|qemu\.early\.log|qemu\.qmp\.log|(?:migration|snapshot)_.*)$/;

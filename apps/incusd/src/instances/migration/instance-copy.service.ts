@@ -31,7 +31,6 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandInstanceFiles, demandInstanceRefresh, demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -44,13 +43,17 @@ import { IdMaps } from '../id-maps/id-maps.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstancePowerService } from '../lifecycle/instance-power.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { type DeviceEntry, idmapJson, instanceKey, missingVolatile, rootDisk } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { type DeviceEntry, rootDisk } from '../core/device-selectors.js';
+import { missingVolatile } from '../devices/device-rules.js';
+import type { DeviceOwner } from '../devices/device-type.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
 import { InstanceRefresh } from './instance-refresh.service.js';
 import { snapshotDevices } from '../placement/relocation-plan.js';
-import { followPorts, type NicOwner, reserveAll } from '../devices/nic/nic-reservations.js';
 import { adoptedConfig, withOwnIdentity } from '../core/own-identity.js';
 import { PendingNames } from '../core/pending-names.js';
-import { randomMac } from '../core/random-mac.js';
+import { randomMac } from '../devices/nic/random-mac.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { RunningCopies } from '../snapshots/running-copies.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
@@ -71,7 +74,7 @@ interface Plan {
   readonly volume: InstanceVolume;
   readonly profiles: readonly ProfileDefinition[];
   readonly root: DeviceEntry;
-  readonly nics: NicOwner;
+  readonly nics: DeviceOwner;
   readonly ownerUid: number;
   readonly withSnapshots: boolean;
   readonly allowInconsistent: boolean;
@@ -93,7 +96,7 @@ export class InstanceCopyService {
     @Inject(PendingNames) private readonly names: PendingNames,
     @Inject(RunningCopies) private readonly copies: RunningCopies,
     @Inject(InstanceRefresh) private readonly refreshing: InstanceRefresh,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @MemberNameOf private readonly memberName: MemberName,
@@ -273,7 +276,7 @@ export class InstanceCopyService {
     await this.places.creation(volume, async (undo) => {
       await this.snapshots.copy(from, volume, names, { ownerUid: plan.ownerUid, still, signal });
       undo.add('remove the volume', () => this.volumes.remove(volume));
-      await reserveAll(this.networks, plan.nics, undo);
+      await this.devices.reserve(plan.nics, undo);
       await this.store.transaction(async (tx) => {
         const instanceId = await insertInstance(tx, plan.instance);
         for (const snapshot of snapshots) {
@@ -292,7 +295,7 @@ export class InstanceCopyService {
         for (const name of names) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', target, name));
       });
     });
-    await followPorts(this.networks, undefined, plan.nics);
+    await this.devices.attach(plan.nics);
   }
 
   /** The source may have been renamed or changed while others had their turn. */

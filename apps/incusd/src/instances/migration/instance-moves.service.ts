@@ -18,7 +18,6 @@ import type { MemberRequest } from '../../member/member-client.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import { StoreOf } from '../../store.port.js';
@@ -32,7 +31,7 @@ import { InstanceRestartService } from '../lifecycle/instance-restart.service.js
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { hostShutdownMs } from '../lifecycle/power-actions.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { followPorts, releaseAll, reservationsOf, reserveAll } from '../devices/nic/nic-reservations.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveMoves } from './live-moves.service.js';
 import { type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
@@ -89,7 +88,7 @@ export class InstanceMoves implements InstanceMover {
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Log private readonly log: Log,
@@ -214,7 +213,7 @@ export class InstanceMoves implements InstanceMover {
     if (!belongsThere) throw failure;
     if (running !== undefined) return this.runtime.setApplied(instance.id, running);
     await this.forget(instance);
-    await Undo.run((undo) => reserveAll(this.networks, plan.after, undo)).catch((error: unknown) =>
+    await Undo.run((undo) => this.devices.reserve(plan.after, undo)).catch((error: unknown) =>
       this.log.warn({ reason: messageOf(error), instance: to.name }, 'could not update DNS and DHCP after a rename'),
     );
   }
@@ -321,9 +320,8 @@ export class InstanceMoves implements InstanceMover {
   private async forget(instance: InstanceRecord): Promise<void> {
     try {
       await this.runtime.driver(instance.type).forget({ id: instance.id, key: this.specs.volumeOf(instance).key });
-      await releaseAll(this.networks, this.store, instance, { gone: await reservationsOf(this.networks, instance) });
-      await followPorts(
-        this.networks,
+      await this.devices.release(instance);
+      await this.devices.reattach(
         instance,
         this.store.readNow((view) => findInstanceById(view, instance.id)),
       );

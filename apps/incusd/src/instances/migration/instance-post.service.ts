@@ -11,7 +11,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { InstanceChangeService } from '../update/instance-change.service.js';
+import { InstanceRenameService } from '../update/instance-rename.service.js';
 import { InstancePlacement } from '../placement/instance-placement.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceMoves } from './instance-moves.service.js';
@@ -25,7 +25,7 @@ import { progressOn } from '../../volumes/migration/transfer-progress.js';
 export class InstancePostService {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(InstanceRenameService) private readonly renames: InstanceRenameService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePlacement) private readonly placement: InstancePlacement,
     @Inject(InstanceMoves) private readonly moves: InstanceMoves,
@@ -55,12 +55,12 @@ export class InstancePostService {
   }
 
   private rename(caller: Caller, instance: InstanceRecord, post: InstancePost): Operation {
-    this.changes.checkRename(instance, post);
+    this.renames.check(instance, post);
     return this.operations.begin(caller, {
       description: 'Renaming instance',
       project: instance.project,
       resources: resourcesOf(instance),
-      run: () => this.changes.rename(caller, instance, post.name),
+      run: () => this.renames.rename(caller, instance, post.name),
     });
   }
 

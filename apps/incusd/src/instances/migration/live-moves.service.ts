@@ -15,10 +15,14 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { attachedDisks, driverRef, rootDisk } from '../core/instance-spec.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { driverRef } from '../core/driver-ref.js';
+import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { configChanges, hostNaming, withHostNames, withSocketId } from '../spec/volatile-keys.js';
+import { configChanges, withSocketId } from '../spec/volatile-keys.js';
+import { withConfig } from '../core/with-config.js';
+import { hostNameKeys } from '../devices/nic/nic-volatile.js';
 import { liveStream } from './live-connections.js';
 import { liveMigration } from './live-migration.js';
 
@@ -171,11 +175,9 @@ export class LiveMoves {
     const [name, root] = rootDisk(instance.expandedDevices);
     const moved = { ...instance, nodeId: this.thisMember.id, expandedDevices: { ...instance.expandedDevices, [name]: { ...root, pool } } };
     const taken = this.store.readNow((view) => socketIdsOf(view, this.thisMember.id));
-    return withHostNames(
-      withSocketId(moved, () => taken, { isNew: true }),
-      this.store.readNow(hostNaming),
-      () => undefined,
-    );
+    const here = withSocketId(moved, () => taken, { isNew: true });
+    const names = this.store.readNow((view) => hostNameKeys(view, here));
+    return withConfig(here, names);
   }
 
   /** @throws Fault `invalid` when something of it cannot go along */

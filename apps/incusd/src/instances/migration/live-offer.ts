@@ -6,7 +6,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { CRIU_VM, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { MigrationLink } from '../../volumes/migration/migration-link.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { rootDisk } from '../core/instance-spec.js';
+import { rootDisk } from '../core/device-selectors.js';
 
 /** What two servers agree on before a running VM is migrated. Nothing has been transferred or paused when one of them refuses. */
 

@@ -14,7 +14,6 @@ import type { TransferScope } from '@incus/drivers/storage/contract/transfers.js
 import { type Caller, link } from '../../access/caller.js';
 import { demandInstanceRefresh, demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import type { Operation } from '../../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
@@ -27,7 +26,7 @@ import { requireForeignMemory } from '../core/arriving-state.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstancePowerService } from '../lifecycle/instance-power.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { reserveAll } from '../devices/nic/nic-reservations.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
 import { adoptedConfig } from '../core/own-identity.js';
 import { PendingNames } from '../core/pending-names.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
@@ -75,7 +74,7 @@ export class MigrationSinkService {
     @Inject(ServerHandover) private readonly handover: ServerHandover,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @MemberNameOf private readonly memberName: MemberName,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
@@ -162,7 +161,7 @@ export class MigrationSinkService {
       this.store.readNow((view) => requireVolumeOptions(view, { ...volume, config }));
       await this.transfers.receive({ ...volume, config }, { ...order, onProgress: progressOn(operation, instance.name) }, plan.ownerUid);
       undo.add('remove the volume', () => this.volumes.remove(volume));
-      await reserveAll(this.networks, plan.nics, undo);
+      await this.devices.reserve(plan.nics, undo);
       await this.store.transaction(async (tx) => {
         const instanceId = await insertInstance(tx, instance);
         for (const snapshot of snapshots)

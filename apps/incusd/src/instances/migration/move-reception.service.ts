@@ -10,14 +10,13 @@ import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { Log } from '../../log.js';
-import { NicAttachments } from '../../networks/nic-attachments.port.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IdMaps } from '../id-maps/id-maps.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceKey } from '../core/instance-spec.js';
-import { reserveAll } from '../devices/nic/nic-reservations.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveConnections } from './live-connections.js';
 import { LiveMoves } from './live-moves.service.js';
@@ -41,7 +40,7 @@ export class MoveReception {
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @Inject(LiveConnections) private readonly connections: LiveConnections,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
@@ -79,7 +78,7 @@ export class MoveReception {
       await sendDocument(channel, { type, live: live !== undefined });
       const order = { channel, type, snapshots: offer.snapshots, refresh: false, twice: false, signal, onProgress: () => undefined };
       if (offer.live !== 'shared') await this.transfers.receive(volume, order, this.idMaps.rootUid(instance.type, instance.expandedConfig));
-      await reserveAll(this.networks, { ...instance, project: offer.project, name: offer.name }, undo);
+      await this.devices.reserve({ ...instance, project: offer.project, name: offer.name }, undo);
       await sendDocument(channel, {});
       const arrival = live === undefined ? undefined : await this.live.receive(instance, volume, live.accept, signal);
       const { isHere, stop } = this.live.untilHere(instance);

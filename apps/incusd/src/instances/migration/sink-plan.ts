@@ -15,10 +15,13 @@ import { type Destination, staysStateful } from '../core/arriving-state.js';
 import { isOfThePast } from '../backups/restore-plan.js';
 import type { ConfigChecks, Known } from '../admission/config-checks.js';
 import type { IdMaps } from '../id-maps/id-maps.js';
-import { idmapJson, instanceKey, missingVolatile, rootDisk } from '../core/instance-spec.js';
-import type { NicOwner } from '../devices/nic/nic-reservations.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { missingVolatile } from '../devices/device-rules.js';
+import type { DeviceOwner } from '../devices/device-type.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
 import { withOwnIdentity } from '../core/own-identity.js';
-import { randomMac } from '../core/random-mac.js';
+import { randomMac } from '../devices/nic/random-mac.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { withTrustedVolatile } from '../admission/guarded-volatile.js';
 import { admit, layered } from '../admission/instance-admission.js';
@@ -27,7 +30,7 @@ import { admit, layered } from '../admission/instance-admission.js';
 export interface SinkPlan {
   readonly instance: NewInstance;
   readonly volume: InstanceVolume;
-  readonly nics: NicOwner;
+  readonly nics: DeviceOwner;
   readonly ownerUid: number;
 }
 

@@ -13,7 +13,7 @@ import { PoolMounts } from '../../storage/pool-mounts.js';
 import { type NamedVolume, refOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { rootDisk } from '../core/instance-spec.js';
+import { rootDisk } from '../core/device-selectors.js';
 
 export const rootOf = (instance: InstanceRecord): Attachment => ({ instance, device: rootDisk(instance.expandedDevices)[0] });
 

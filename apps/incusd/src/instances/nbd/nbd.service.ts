@@ -13,7 +13,7 @@ import type { NamedVolume } from '../../storage/volume-names.js';
 import { VolumeTurns } from '../../storage/volume-turns.js';
 import type { NbdLock } from '../../volumes/nbd-lock.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
-import { attachedDisks } from '../core/instance-spec.js';
+import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { BlockVolumes, rootOf } from './block-volumes.js';

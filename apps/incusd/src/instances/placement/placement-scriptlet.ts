@@ -14,7 +14,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
-import { devicesOfType } from '../core/instance-spec.js';
+import { devicesOfType } from '../core/device-selectors.js';
 
 export const SCRIPTLET_KEY = 'instances.placement.scriptlet';
 const FUNCTION = 'instance_placement';

@@ -8,7 +8,8 @@ import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repo
 import type { View } from '@incus/db/store/store.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import type { ConfigChecks } from '../admission/config-checks.js';
-import { type DeviceEntry, instanceKey, rootDisk } from '../core/instance-spec.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { type DeviceEntry, rootDisk } from '../core/device-selectors.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 import { admitBelongings } from '@incus/db/repositories/instance-moves.repository.js';

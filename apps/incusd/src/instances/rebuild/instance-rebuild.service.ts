@@ -29,7 +29,7 @@ import { IdMaps } from '../id-maps/id-maps.js';
 import { withImageDefaults } from '../core/image-defaults.js';
 import { requireImageDisks } from '../create/image-disks.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { idmapJson } from '../core/instance-spec.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { ConfigChecks } from '../admission/config-checks.js';

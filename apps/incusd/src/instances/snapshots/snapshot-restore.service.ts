@@ -21,12 +21,12 @@ import { demandReferences } from '../../access/referenced-objects.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
-import { InstanceChangeService } from '../update/instance-change.service.js';
+import { LiveUpdate } from '../update/live-update.service.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceStartService } from '../lifecycle/instance-start.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { rootDisk, rootPool } from '../core/instance-spec.js';
+import { rootDisk, rootPool } from '../core/device-selectors.js';
 import { withRootDisk } from '../placement/relocation-plan.js';
 import { withOwnIdentity } from '../core/own-identity.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
@@ -51,7 +51,7 @@ export class SnapshotRestoreService {
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(LiveUpdate) private readonly live: LiveUpdate,
     @Inject(InstanceStartService) private readonly starts: InstanceStartService,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
@@ -136,11 +136,11 @@ export class SnapshotRestoreService {
     const steps = async (undo: Undo): Promise<void> => {
       // The disk of a machine may have grown since: the former one comes back with its size.
       const keepsSize = !INSTANCE_TYPES[instance.type].sharesKernel;
-      undo.add('tell the networks of the former interfaces', () => this.changes.followLive(restored, instance, { keepsSize }));
-      await this.changes.followLive(instance, restored, { keepsSize });
+      undo.add('tell the networks of the former interfaces', () => this.live.apply(restored, instance, { keepsSize }));
+      await this.live.apply(instance, restored, { keepsSize });
       await this.volumes.restore(volume, snapshot.name, signal);
       undo.add('bring back the former content', () => this.volumes.undoRestore(volume));
-      if (keepsSize) await this.changes.followSize(instance, restored, undo);
+      if (keepsSize) await this.live.resizeRoot(instance, restored, undo);
       await this.volumes.requireCountedSize(this.specs.volumeOf(restored));
       await this.store.transaction(async (tx) => {
         await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), restored);
@@ -152,7 +152,7 @@ export class SnapshotRestoreService {
     };
     await this.intents.run(volume, note, steps, () => this.volumes.finishRestore(volume));
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
-    await this.changes.followPorts(instance, restored);
+    await this.live.reattach(instance, restored);
   }
 
   private current(instanceId: number): InstanceRecord {

@@ -24,7 +24,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { MoveSettlement } from '../intents/move-settlement.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { isOfInstance, SnapshotRecovery } from '../intents/snapshot-recovery.js';
-import { driverRef } from '../core/instance-spec.js';
+import { driverRef } from '../core/driver-ref.js';
 import { StartScriptlet } from '../lifecycle/start-scriptlet.js';
 import { READY_KEY } from '../spec/volatile-keys.js';
 import type { DriverEvents } from '@incus/drivers/instance/driver.js';

@@ -8,8 +8,8 @@ import { isMissing } from '@incus/drivers/host/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
-import { awaitedDevices } from '../devices/host/host-sources.js';
-import { InstanceChangeService } from './instance-change.service.js';
+import { awaitedDevices } from '../devices/host/device-nodes.js';
+import { LiveUpdate } from './live-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
 /** Device files an instance can do without, or folders of them, and what was there when it was last looked. */
@@ -36,7 +36,7 @@ export class DeviceMonitor {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(LiveUpdate) private readonly live: LiveUpdate,
     @Log private readonly log: Log,
     @Settings private readonly settings: Settings,
   ) {}
@@ -86,8 +86,8 @@ export class DeviceMonitor {
       const now = awaited.paths.map(identityOf).join();
       if (now === awaited.seen) continue;
       awaited.seen = now;
-      this.changes
-        .followHost(id)
+      this.runtime
+        .exclusive(id, 'update', () => this.live.refresh(id))
         .catch((error: unknown) => this.log.error({ err: error, instance: id }, 'could not apply device changes of the host'));
     }
   }

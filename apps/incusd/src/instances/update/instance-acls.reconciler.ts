@@ -10,12 +10,12 @@ import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
-import type { InstanceAcls } from '../../networks/acls/instance-acls.port.js';
+import type { AclEnforcer } from '../../networks/acls/acl-enforcer.js';
+import { devicesOfType } from '../core/device-selectors.js';
+import { LiveUpdate } from './live-update.service.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
-import { InstanceChangeService } from './instance-change.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { devicesOfType } from '../core/instance-spec.js';
 
 const RETRY_MS = 10_000;
 
@@ -24,7 +24,7 @@ const RETRY_MS = 10_000;
  * daemon. The start includes NICs without ACLs, because the firewall may have been emptied while the daemon was stopped.
  */
 @Injectable()
-export class InstanceAclsReconciler implements InstanceAcls {
+export class InstanceAclsReconciler implements AclEnforcer {
   private unwatch: (() => void) | undefined;
   private last: { readonly revision: number; readonly done: Promise<ApplyFailure[]> } | undefined;
   private retry: NodeJS.Timeout | undefined;
@@ -40,7 +40,7 @@ export class InstanceAclsReconciler implements InstanceAcls {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(LiveUpdate) private readonly live: LiveUpdate,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}
@@ -111,10 +111,7 @@ export class InstanceAclsReconciler implements InstanceAcls {
   private async reconcileOne(instance: InstanceRecord): Promise<void> {
     const { id, name, project } = instance;
     try {
-      await this.runtime.exclusiveSoon(id, 'update', async () => {
-        const current = this.store.readNow((view) => findInstanceById(view, id));
-        if (current !== undefined && this.runtime.isRunning(id)) await this.changes.followLive(current, current);
-      });
+      await this.runtime.exclusiveSoon(id, 'update', () => this.live.refresh(id));
       this.failures.clear(objectOf(instance));
       this.resolveWarning(id);
     } catch (error) {

@@ -3,7 +3,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { pino } from 'pino';
 import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
 
-test('access lists of an instance are applied once for each state of the database, and again after a failure', async () => {
+test('the ACLs of an instance are applied once for each state of the database, and again after a failure', async () => {
   const nic = { type: 'nic', 'security.acls': 'web' };
   const instance = { id: 7, name: 'c1', project: 'default', expandedDevices: { eth0: nic } } as unknown as InstanceRecord;
   const store = { revision: 1, readNow: (): unknown => [instance] };
@@ -13,12 +13,11 @@ test('access lists of an instance are applied once for each state of the databas
     store as never,
     { id: 1 } as never,
     {
-      isRunning: () => true,
       isActive: () => true,
       exclusiveSoon: (_id: number, _activity: string, work: () => Promise<void>) => work(),
     } as never,
     {
-      followLive: async () => {
+      refresh: async () => {
         applied.push(store.revision);
         if (isBroken) throw new Error('nft is away');
       },

@@ -12,7 +12,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
-import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceUpdateService } from './instance-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */
@@ -29,7 +29,7 @@ export class ProfileRollout {
     @StoreOf private readonly store: Store,
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(InstanceChangeService) private readonly changes: InstanceChangeService,
+    @Inject(InstanceUpdateService) private readonly updates: InstanceUpdateService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Log private readonly log: Log,
   ) {}
@@ -81,7 +81,7 @@ export class ProfileRollout {
     // A stopped instance reads its keys at its next start. Only devices concern its addresses and its volume now.
     const devices = (): unknown => this.store.readNow((view) => findInstanceById(view, id))?.expandedDevices;
     if (!this.runtime.mayRun(id) && isDeepStrictEqual(before.expandedDevices, devices())) return;
-    await this.runtime.exclusiveSoon(id, 'update', () => this.changes.followProfile(before));
+    await this.runtime.exclusiveSoon(id, 'update', () => this.updates.followProfile(before));
   }
 
   /** An offline member is skipped: its instances read the new profile at their next start. */

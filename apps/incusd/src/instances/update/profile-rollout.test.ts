@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { DescriptionKeeper } from '../backups/description-keeper.js';
-import { InstanceChangeService } from './instance-change.service.js';
+import { InstanceUpdateService } from './instance-update.service.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 
 const COUNT = 24;
@@ -40,7 +40,7 @@ test('a changed key of a profile takes no turn of a stopped instance', async () 
 
 test('a changed device reaches every instance, but not all at the same time', async () => {
   await slice.get(DescriptionKeeper).settled();
-  const changes = slice.get(InstanceChangeService);
+  const changes = slice.get(InstanceUpdateService);
   const follow = changes.followProfile.bind(changes);
   let [now, most] = [0, 0];
   const followed = jest.spyOn(changes, 'followProfile').mockImplementation(async (before) => {

@@ -30,7 +30,7 @@ import { scopeOf } from '../core/network-access.js';
 import { networkEvent } from '../core/network-events.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { checkedAcl } from './acl-checks.js';
-import { InstanceAcls } from './instance-acls.port.js';
+import type { AclEnforcer } from './acl-enforcer.js';
 import { aclsNamedBy, AclUsers } from './acl-users.js';
 import { requireAddressSubjects } from '../rules/named-acls.js';
 import { isPeerSubject, peerSubjects } from '../rules/peer-subjects.js';
@@ -44,14 +44,20 @@ export const networkAclEtag = (acl: NetworkAcl): unknown => [acl.name, acl.descr
 /** Manages ACLs. A change is applied to its networks and NICs on every online member before the request returns. */
 @Injectable()
 export class NetworkAclsService {
+  private readonly enforcers: AclEnforcer[] = [];
+
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
-    @InstanceAcls private readonly instanceAcls: InstanceAcls,
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,
     @PeersOf private readonly members: Peers,
   ) {}
+
+  /** From now on, the change of an ACL also waits for this enforcer. */
+  addEnforcer(enforcer: AclEnforcer): void {
+    this.enforcers.push(enforcer);
+  }
 
   async list(caller: Caller): Promise<NetworkAcl[]> {
     return this.store.read((view) => {
@@ -97,7 +103,7 @@ export class NetworkAclsService {
 
   /** Makes this member's firewall match the database. @returns The objects that could not be applied. */
   async reconcile(): Promise<ApplyFailure[]> {
-    return (await Promise.all([this.networks.reconcile(), this.instanceAcls.reconcile()])).flat();
+    return (await Promise.all([this.networks, ...this.enforcers].map((enforcer) => enforcer.reconcile()))).flat();
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<{ readonly project: string }> {

@@ -8,7 +8,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { reverseName } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
-import { NetworkNics } from '../nic-attachments.port.js';
+import { NetworkNics } from '../core/network-nics.js';
 import { NetworkLeases } from '../leases/network-leases.service.js';
 import { keyOfName } from './dns-names.js';
 import { encodeValue, ownerName, type ZoneEntry } from './dns-records.js';
@@ -25,7 +25,7 @@ export class ZoneContent {
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @Inject(NetworkLeases) private readonly leases: NetworkLeases,
-    @NetworkNics private readonly nics: NetworkNics,
+    @Inject(NetworkNics) private readonly nics: NetworkNics,
   ) {}
 
   /** @param name Without a final dot, in any letter case. */

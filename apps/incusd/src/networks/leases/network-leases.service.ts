@@ -1,4 +1,5 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
+import { NetworkNics } from '../core/network-nics.js';
 import { pathEscape } from '@incus/api/values/go-url.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
@@ -9,7 +10,6 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { loadNetwork } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
-import { NetworkNics } from '../nic-attachments.port.js';
 import { StoreOf } from '../../store.port.js';
 
 /** Other members have this long to send their leases. */
@@ -21,7 +21,7 @@ export class NetworkLeases {
   constructor(
     @StoreOf private readonly store: Store,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
-    @NetworkNics private readonly nics: NetworkNics,
+    @Inject(NetworkNics) private readonly nics: NetworkNics,
     @PeersOf private readonly peers: Peers,
     @MemberNameOf private readonly member: MemberName,
   ) {}

@@ -8,7 +8,7 @@ import type { StoredNetwork } from '@incus/drivers/network/ovn/stored-network.js
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
-import { NetworkNics } from '../nic-attachments.port.js';
+import { NetworkNics } from '../core/network-nics.js';
 
 /** Lets the OVN driver read networks from the cluster's database and store the addresses of NICs there. */
 @Injectable()
@@ -16,7 +16,7 @@ export class StoredNetworks {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
-    @NetworkNics private readonly nics: NetworkNics,
+    @Inject(NetworkNics) private readonly nics: NetworkNics,
     @Inject(NetworkSpecs) private readonly specs: NetworkSpecs,
   ) {}
 

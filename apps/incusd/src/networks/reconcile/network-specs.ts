@@ -1,4 +1,5 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
+import { NetworkNics } from '../core/network-nics.js';
 import { listItems } from '@incus/api/values/go-text.js';
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
@@ -16,7 +17,6 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
-import { NetworkNics } from '../nic-attachments.port.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 
@@ -29,7 +29,7 @@ export class NetworkSpecs {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
-    @NetworkNics private readonly nics: NetworkNics,
+    @Inject(NetworkNics) private readonly nics: NetworkNics,
     @Log private readonly log: Log,
   ) {}
 

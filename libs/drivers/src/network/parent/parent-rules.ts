@@ -14,8 +14,6 @@ type Rules = Readonly<Record<string, Check>>;
 export const PARENT_NETWORK_TYPES = ['physical', 'macvlan', 'sriov'] as const;
 export type ParentNetworkType = (typeof PARENT_NETWORK_TYPES)[number];
 
-export const isParentNetworkType = (type: string): type is ParentNetworkType => PARENT_NETWORK_TYPES.some((known) => known === type);
-
 const PARENT: Rules = { mtu: is.optional(is.isMtu), parent: is.required(is.isInterfaceName), vlan: is.optional(is.isVlan) };
 
 /** The keys of these networks, except those that contain a name of the user's choice. */

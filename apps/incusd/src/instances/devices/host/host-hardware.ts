@@ -8,7 +8,8 @@ import type { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { PciSpec, UsbSpec } from '@incus/drivers/instance/spec/host-device.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { type DeviceEntry, devicesOfType, interfaces } from '../../core/instance-spec.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 
 type Devices = InstanceRecord['expandedDevices'];
 
@@ -32,18 +33,24 @@ export async function hardwareFiles(tree: SysTree, [name, device]: DeviceEntry):
   return isFalse(device['attached']) ? [] : files;
 }
 
-/** Hardware of the host for a virtual machine. @throws Fault `invalid` naming the device */
-export async function machineHardware(
+/** USB and PCI passthrough for a VM. @throws Fault `invalid` naming the device */
+export async function passthroughOf(
   tree: SysTree,
   { expandedDevices: devices, expandedConfig: config }: Pick<InstanceRecord, 'expandedDevices' | 'expandedConfig'>,
 ): Promise<Pick<VmSpec, 'usbs' | 'pcis'>> {
   const usbs = (await Promise.all(devicesOfType(devices, 'usb').map((entry) => usbSpecs(tree, entry)))).flat();
   const pcis = [...devicesOfType(devices, 'pci'), ...devicesOfType(devices, 'gpu')].map(pciSpec);
-  const passed = interfaces(devices).filter(([, { nictype }]) => nictype === 'physical' || nictype === 'sriov');
-  const [first] = [...['usb', 'pci', 'gpu'].flatMap((type) => devicesOfType(devices, type)), ...passed].map(([name]) => name);
-  if (first !== undefined && isTrue(config['migration.stateful']))
-    throw invalid(`Failed to start device ${quote(first)}: Hardware of the host cannot be used when migration.stateful is enabled`);
+  refuseStatefulPassthrough(
+    config,
+    ['usb', 'pci', 'gpu'].flatMap((type) => devicesOfType(devices, type)),
+  );
   return { usbs, pcis };
+}
+
+/** The state of real hardware cannot be saved or migrated. @throws Fault `invalid` naming the first device */
+export function refuseStatefulPassthrough(config: ConfigMap, [first]: readonly DeviceEntry[]): void {
+  if (first !== undefined && isTrue(config['migration.stateful']))
+    throw invalid(`Failed to start device ${quote(first[0])}: Hardware of the host cannot be used when migration.stateful is enabled`);
 }
 
 async function usbSpecs(tree: SysTree, [name, device]: DeviceEntry): Promise<UsbSpec[]> {

@@ -7,7 +7,8 @@ import { effectiveProject } from '@incus/db/repositories/projects.repository.js'
 import type { View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { DEFAULT_PROJECT } from '../../../access/caller.js';
-import { type DeviceEntry, devicesOfType } from '../../core/instance-spec.js';
+import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
 type Device = Readonly<Record<string, string>>;
 
@@ -77,7 +78,8 @@ function takenAddress(
   if (own.size === 0) return undefined;
   const network = networkOf(view, instance.project, nic);
   const uuid = instance.config['volatile.uuid'];
-  const isOverlay = managed(view, instance, network)?.type === 'ovn';
+  const found = managed(view, instance, network);
+  const isOverlay = found !== undefined && capabilitiesOf(found).spansMembers;
   const stored = instancesWithAddresses(view, isOverlay ? undefined : instance.nodeId, [...own.keys()]);
   const changing = together.filter(({ nodeId }) => isOverlay || nodeId === instance.nodeId);
   const others = [...new Map([...stored, ...changing].map((other) => [other.id, other])).values()]

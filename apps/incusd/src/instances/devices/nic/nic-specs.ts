@@ -1,24 +1,22 @@
-import { Injectable } from '@nestjs/common';
+import { reservationOf } from '../../../networks/core/network-nics.js';
+import type { NicAttachment, NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
+import type { DeviceOwner } from '../device-type.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isFalse, isTrue, listItems, quote } from '@incus/api/values/go-text.js';
 import { isInterfaceName, isMac, optional } from '@incus/api/values/value-checks.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { NicSpec, PortVlans, RoutedAddresses } from '@incus/drivers/instance/spec/nic.js';
+import type { NicSpec, PortVlans, RoutedAddresses, VmNicSpec } from '@incus/drivers/instance/spec/nic.js';
 import type { NicReservation } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
 import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
 import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { portName } from '@incus/drivers/network/ovn/ovn-names.js';
-import { type NicAttachment, NicAttachments } from '../../../networks/nic-attachments.port.js';
-import { Settings } from '../../../config/settings.js';
+import type { Settings } from '../../../config/settings.js';
 import { VirtualFunctionAllocator } from './virtual-function-allocator.js';
-import { attachedNics } from './attached-nics.js';
+import { attachedNics, nicNames } from './nic-selectors.js';
 import { nicLimits } from './nic-limits.js';
-import { reservation } from './nic-reservations.js';
 
 type Device = Readonly<Record<string, string>>;
-type Owner = Pick<InstanceRecord, 'project' | 'name' | 'expandedConfig' | 'expandedDevices'>;
 
 /** Kinds without an end on the host. */
 const WHOLE: ReadonlySet<string> = new Set(['macvlan', 'ipvlan', 'physical']);
@@ -33,20 +31,34 @@ const kindOf = (nic: Device): NicSpec['kind'] => {
   return isFunction(nic) ? 'physical' : KINDS.has(nictype) ? (nictype as NicSpec['kind']) : 'bridged';
 };
 
-/** Turns `nic` devices into what drivers need, looking up networks and interfaces of the host. */
-@Injectable()
+/** Turns NIC devices into specs for the drivers, and looks up their networks and host interfaces. */
 export class NicSpecs {
   private readonly chooser: VirtualFunctionAllocator;
 
   constructor(
-    @NicAttachments private readonly networks: NicAttachments,
-    @Settings settings: Settings,
+    private readonly networks: NicAttachments,
+    settings: Settings,
   ) {
     this.chooser = new VirtualFunctionAllocator((parent) => freeFunctions(parent, new SysTree(settings.paths.hardware)));
   }
 
-  /** Without looking anything up on the host: enough to talk about an interface that is there. */
-  known(instance: Owner, device: string, configured: Device, name: string): NicSpec {
+  /** The NICs without anything that needs a look at the host. That is enough for NICs that exist already. */
+  known(instance: DeviceOwner): NicSpec[] {
+    return namedNics(instance).map(([device, nic, name]) => this.knownNic(instance, device, nic, name));
+  }
+
+  /** @throws Fault naming the device */
+  async complete(instance: DeviceOwner): Promise<NicSpec[]> {
+    const specs: NicSpec[] = [];
+    for (const [device, configured, name] of namedNics(instance)) {
+      const nic = this.networks.onHost(instance.project, configured);
+      const base = { ...this.knownNic(instance, device, nic, name), mtu: nic['mtu'] ? Number(nic['mtu']) : undefined };
+      specs.push(checked(await this.attached(instance, nic, base)));
+    }
+    return specs;
+  }
+
+  private knownNic(instance: DeviceOwner, device: string, configured: Device, name: string): NicSpec {
     const nic = this.networks.onHost(instance.project, configured);
     const kind = kindOf(nic);
     return {
@@ -60,7 +72,7 @@ export class NicSpecs {
    * Virtual functions of cards for the interfaces that are to be one, by device.
    * @param isNamed Whether a device has one. @throws Fault naming the device
    */
-  async functions({ project, expandedDevices }: Owner, isNamed: (device: string) => boolean): Promise<ReadonlyMap<string, string>> {
+  async functions({ project, expandedDevices }: DeviceOwner, isNamed: (device: string) => boolean): Promise<ReadonlyMap<string, string>> {
     const chosen = new Map<string, string>();
     for (const [device, configured] of attachedNics(expandedDevices)) {
       const nic = this.networks.onHost(project, configured);
@@ -74,15 +86,7 @@ export class NicSpecs {
     return chosen;
   }
 
-  /** @param name Inside of the instance. @throws Fault naming the device */
-  async complete(instance: Owner, device: string, configured: Device, name: string): Promise<NicSpec> {
-    const nic = this.networks.onHost(instance.project, configured);
-    const bus = nic['io.bus'] === 'usb' ? ({ bus: 'usb' } as const) : {};
-    const base = { ...this.known(instance, device, nic, name), ...bus, bootPriority: Number(nic['boot.priority'] || '0') };
-    return checked(await this.attached(instance, nic, { ...base, mtu: nic['mtu'] ? Number(nic['mtu']) : undefined }));
-  }
-
-  private async attached(instance: Owner, nic: Device, base: NicSpec): Promise<NicSpec> {
+  private async attached(instance: DeviceOwner, nic: Device, base: NicSpec): Promise<NicSpec> {
     const routes = ROUTES.flatMap((option) => listItems(nic[option]));
     if (isFunction(nic)) {
       const { parent = '', vlan = '' } = nic;
@@ -104,17 +108,30 @@ export class NicSpecs {
     }
     const attachment = await this.networks.attachment(instance.project, nic);
     if (attachment.ovn !== undefined)
-      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: ovnPort(reservation(instance, base.device, nic), attachment.ovn) };
+      return { ...base, mtu: base.mtu ?? attachment.mtu, ovnPort: ovnPort(reservationOf(instance, base.device, nic), attachment.ovn) };
     const vlans = portVlans(nic);
     return {
       ...base,
       ...{ limits, routes, parent: attachment.parent, mtu: base.mtu ?? attachment.mtu, hairpin: attachment.hairpin },
-      rules: await this.networks.rules(instance.project, nic, reservation(instance, base.device, nic)),
+      rules: await this.networks.rules(instance.project, nic, reservationOf(instance, base.device, nic)),
       ...(routes.length === 0 ? {} : { nextHops: fixedAddresses(nic) }),
       isolated: isTrue(nic['security.port_isolation']),
       ...(vlans === undefined ? {} : { vlans }),
     };
   }
+}
+
+/** Adds the options that only the NICs of a VM have. */
+export const forVm = (nic: NicSpec, device: Device = {}): VmNicSpec => ({
+  ...nic,
+  ...(device['io.bus'] === 'usb' ? { bus: 'usb' } : {}),
+  bootPriority: Number(device['boot.priority'] || '0'),
+});
+
+/** The attached NICs, each with its interface name inside the instance. */
+function namedNics({ expandedDevices, expandedConfig }: DeviceOwner): (readonly [device: string, nic: Device, name: string])[] {
+  const names = nicNames(expandedDevices, expandedConfig);
+  return attachedNics(expandedDevices).map(([device, nic]) => [device, nic, names.get(device) ?? device]);
 }
 
 /** OVN binds the host side as soon as the port exists: before a start, and after the commit of a NIC that is hot-plugged. */
@@ -198,11 +215,11 @@ function checked(nic: NicSpec): NicSpec {
 }
 
 /** Name of the host side: as configured, else as chosen when the instance started. */
-const hostNameOf = ({ expandedConfig }: Pick<Owner, 'expandedConfig'>, device: string, nic: Device): string =>
+const hostNameOf = ({ expandedConfig }: Pick<DeviceOwner, 'expandedConfig'>, device: string, nic: Device): string =>
   WHOLE.has(nic['nictype'] ?? '') ? '' : (nic['host_name'] ?? expandedConfig[`volatile.${device}.host_name`] ?? '');
 
 /** Interfaces of the host keep their address, and ipvlan interfaces have their parent's, unless another one is asked for. */
-function hwaddrOf({ expandedConfig }: Pick<Owner, 'expandedConfig'>, device: string, nic: Device): string {
+function hwaddrOf({ expandedConfig }: Pick<DeviceOwner, 'expandedConfig'>, device: string, nic: Device): string {
   if (isInfiniband(nic)) return '';
   return (
     nic['hwaddr'] ?? (['physical', 'ipvlan'].includes(nic['nictype'] ?? '') ? '' : (expandedConfig[`volatile.${device}.hwaddr`] ?? ''))

@@ -4,7 +4,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { parseProxyAddress, type ProxyAddress } from '@incus/api/devices/proxy-device.js';
 import type { NatProxy, ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { type DeviceEntry, devicesOfType } from '../../core/instance-spec.js';
+import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 
 type Expanded = Pick<InstanceRecord, 'expandedConfig' | 'expandedDevices'>;
 

@@ -1,9 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { NicAttachments } from '../../../networks/nic-attachments.port.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
-import { confirmAll, followPorts } from '../../devices/nic/nic-reservations.js';
+import { InstanceDevices } from '../../devices/instance-devices.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { InstanceTemplates } from '../../guest/instance-templates.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
@@ -18,7 +17,7 @@ export class HostPreparation {
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
     @Inject(InstanceTemplates) private readonly templates: InstanceTemplates,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @NicAttachments private readonly networks: NicAttachments,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
   ) {}
 
   /** @returns The spec that the driver starts. */
@@ -27,8 +26,8 @@ export class HostPreparation {
     await this.sizes.reconcileRoot(instance.id, { overrides: false });
     const spec = await this.specs.complete(instance, leaseEpoch);
     // Nothing to undo: an instance keeps its DNS names and addresses while it is stopped.
-    await confirmAll(this.networks, instance);
-    await followPorts(this.networks, undefined, instance);
+    await this.devices.confirm(instance);
+    await this.devices.attach(instance);
     await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
     await this.templates.applyPending(instance, spec);
     return spec;

@@ -5,8 +5,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import type { Store } from '@incus/db/store/store.js';
 import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
-import { refuseBusyVolumes } from '../../devices/host/disk-sources.js';
-import { refuseSharedName, refuseTakenAddresses } from '../../devices/nic/nic-conflicts.js';
+import { checkDevicesAtStart } from '../../devices/device-rules.js';
 import { requireDescribable } from '../../listing/backup-description.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { PowerMachine } from '../power-machine.js';
@@ -41,16 +40,6 @@ export class StartChecks {
 
   /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes */
   refuseConflicts(instance: InstanceRecord): void {
-    // Of two stopped instances the older one may start: a copy must not block the original.
-    const isRival = ({ id }: InstanceRecord): boolean => id < instance.id || this.runtime.isRunning(id);
-    // An instance that has run with a shared DNS name before may start again.
-    const isFirst = (instance.config['volatile.last_state.power'] ?? '') === '';
-    this.store.readNow((view) => {
-      refuseTakenAddresses(view, instance, isRival, () => 'start');
-      refuseSharedName(view, instance, () => (isFirst ? 'start' : undefined));
-      refuseBusyVolumes(view, instance, ({ id = 0, nodeId, config }) =>
-        nodeId === instance.nodeId ? this.runtime.isActive(id) : config['volatile.last_state.power'] === 'RUNNING',
-      );
-    });
+    this.store.readNow((view) => checkDevicesAtStart(view, instance, this.runtime));
   }
 }

@@ -7,11 +7,11 @@ import type { Caller } from '../../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import { StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
-import { idmapJson } from '../../core/instance-spec.js';
+import { idmapJson } from '../../id-maps/id-map-json.js';
 import { LostDisksService } from '../../guest/lost-disks.service.js';
 import { IdMaps, isIsolated } from '../../id-maps/id-maps.js';
-import { SpecBuilder } from '../../spec/spec-builder.js';
-import { configChanges, hostNaming, READY_KEY, withSocketId, withVolatile } from '../../spec/volatile-keys.js';
+import { configChanges, READY_KEY, withSocketId, withVolatile } from '../../spec/volatile-keys.js';
+import { InstanceDevices } from '../../devices/instance-devices.js';
 import { ownInstance } from '../own-instance.js';
 
 export type StartEvent = 'instance-started' | 'instance-restarted';
@@ -21,7 +21,7 @@ export type StartEvent = 'instance-started' | 'instance-restarted';
 export class StartRecords {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
     @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -37,7 +37,7 @@ export class StartRecords {
     const complete = this.store.readNow((view) => withSocketId(withVolatile(view, current), () => socketIdsOf(view, current.nodeId)));
     const changes = configChanges(current.config, complete.config);
     if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, id, changes));
-    return this.specs.withHostNames(await this.withIdRange(complete), this.store.readNow(hostNaming), () => undefined);
+    return this.devices.withRunKeys(await this.withIdRange(complete));
   }
 
   async recordStart(caller: Caller | undefined, instance: InstanceRecord, event: StartEvent): Promise<void> {
@@ -52,7 +52,7 @@ export class StartRecords {
         'volatile.apply_template': '',
         // A restart records no stop, so the ready state is cleared here.
         ...(event === 'instance-restarted' ? { [READY_KEY]: 'false' } : {}),
-        ...Object.fromEntries(this.specs.known(instance).nics.map((nic) => [`volatile.${nic.device}.host_name`, nic.hostName])),
+        ...this.devices.keysAfterStart(instance),
       };
       patchInstanceConfig(tx, instance.id, keysOfType(instance.type, keys));
       tx.emit(eventOf(caller, event, instance));

@@ -7,30 +7,41 @@ import type { InstanceStateNetworkAddress } from '@incus/api/instances/instance-
 import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
 import { findNetwork, getNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
-import type { NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
+import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
-import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
-import { isParentNetworkType } from '@incus/drivers/network/parent/parent-rules.js';
 import { allowedNets, type NicRules, wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { canonicalConfig } from '@incus/drivers/network/addresses/canonical-values.js';
-import { DEFAULT_PROJECT } from '../access/caller.js';
-import { type MemberName, MemberNameOf } from '../member/member-name.js';
-import { StoreOf } from '../store.port.js';
-import { AddressSetsHere } from './rules/address-sets-here.js';
-import { namedAcls } from './rules/named-acls.js';
-import { type NetworkDrivers, NetworkDriversOf, networkDriver } from './network-drivers.port.js';
-import { NetworkSpecs } from './reconcile/network-specs.js';
-import { OvnSettings } from './ovn/ovn-settings.js';
-import type { NicAttachment, NicAttachments } from './nic-attachments.port.js';
+import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { StoreOf } from '../../store.port.js';
+import { AddressSetsHere } from '../rules/address-sets-here.js';
+import { namedAcls } from '../rules/named-acls.js';
+import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
+import { NetworkSpecs } from '../reconcile/network-specs.js';
+import { OvnSettings } from '../ovn/ovn-settings.js';
 
 type Device = Readonly<Record<string, string>>;
 
-/** What instances get from the networks they are on. */
+/** What a NIC with `network=` or `parent=` gets from its network. */
+export interface NicAttachment {
+  /** The bridge to attach the host side to. */
+  readonly parent: string;
+  readonly mtu: number | undefined;
+  /** Undefined if the parent is not a managed network. */
+  readonly network: string | undefined;
+  /** Set for an OVN network; `parent` is empty then. */
+  readonly ovn?: { readonly openVSwitch: string; readonly bridge: string; readonly network: number };
+  /** The port needs hairpin mode, because the network has forwards. */
+  readonly hairpin: boolean;
+}
+
+/** What networks offer to the NICs of instances. */
 @Injectable()
-export class NicAttachmentsService implements NicAttachments {
+export class NicAttachments {
   constructor(
     @StoreOf private readonly store: Store,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
@@ -40,6 +51,7 @@ export class NicAttachmentsService implements NicAttachments {
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
   ) {}
 
+  /** If the device names a macvlan, SR-IOV or physical network, replaces that name by the network's options. */
   onHost(project: string, device: Device): Device {
     return canonicalConfig(this.withParent(project, device));
   }
@@ -48,13 +60,14 @@ export class NicAttachmentsService implements NicAttachments {
     const { network: name = '', ...own } = device;
     if (name === '') return device;
     const network = this.store.readNow((view) => findNetwork(view, this.member(), effectiveProject(view, project, 'networks'), name));
-    if (network === undefined || !isParentNetworkType(network.type)) return device;
+    if (network === undefined || !describesParent(network)) return device;
     const { parent = '', vlan = '', mtu = '', gvrp = '' } = network.config;
-    // A bridge cannot be given away: instances become its ports.
-    const isBridge = network.type === 'physical' && existsSync(`/sys/class/net/${parent}/bridge`);
+    // A bridge is not moved into an instance: the NIC becomes one of its ports.
+    const isBridge = capabilitiesOf(network).exclusiveParent && existsSync(`/sys/class/net/${parent}/bridge`);
     return { ...own, nictype: isBridge ? 'bridged' : network.type, ...filled({ parent, vlan, mtu, gvrp }) };
   }
 
+  /** The name of the managed network that a NIC is on, if any. The parent interface need not exist. */
   async managedNetwork(project: string, device: Device): Promise<string | undefined> {
     if ((device['network'] ?? '') !== '') {
       const isOnHost = this.withParent(project, device) !== device;
@@ -63,9 +76,10 @@ export class NicAttachmentsService implements NicAttachments {
     const parent = device['parent'] ?? '';
     if (parent === '') return undefined;
     const network = await this.store.read((view) => findNetwork(view, this.member(), DEFAULT_PROJECT, parent));
-    return network === undefined || isParentNetworkType(network.type) ? undefined : requireAttachable(network).name;
+    return network === undefined || describesParent(network) ? undefined : requireAttachable(network).name;
   }
 
+  /** @throws Fault `not-found` for an unknown network, `invalid` for a parent that the host does not have */
   async attachment(project: string, device: Device): Promise<NicAttachment> {
     const name = device['network'] ?? '';
     if (name !== '') {
@@ -74,16 +88,17 @@ export class NicAttachmentsService implements NicAttachments {
     }
     const parent = device['parent'] ?? '';
     if (parent === '') throw invalid('Invalid value for device option "parent": Required value');
-    // Bridges belong to the default project, whatever the instance's project has of its own.
+    // Bridges belong to the default project, even if the instance's project has its own networks.
     const network = await this.store.read((view) => findNetwork(view, this.member(), DEFAULT_PROJECT, parent));
-    if (network !== undefined && !isParentNetworkType(network.type)) return this.attachmentOf(network);
+    if (network !== undefined && !describesParent(network)) return this.attachmentOf(network);
     if ((await hostInterfaceType(parent)) === undefined) throw invalid(`Parent device ${quote(parent)} doesn't exist`);
     return { parent, mtu: await mtuOf(parent), network: undefined, hairpin: false };
   }
 
+  /** The IPv4 addresses that the DHCP server of its network has leased to a NIC. */
   async leased(project: string, device: Device, nic: NicReservation): Promise<InstanceStateNetworkAddress[]> {
     const name = await this.managedNetwork(project, device);
-    const network = name === undefined ? undefined : await this.store.read((view) => this.bridged(view, project, name));
+    const network = name === undefined ? undefined : await this.store.read((view) => this.find(view, project, name));
     if (network === undefined) return [];
     const known = { ...nic, hostname: '', ipv4: undefined, ipv6: undefined };
     const leases = await networkDriver(this.drivers, network.type).leases(network, [known], this.member());
@@ -92,20 +107,23 @@ export class NicAttachmentsService implements NicAttachments {
       .map(({ address }) => ({ family: 'inet', address, netmask: network.config['ipv4.address']?.split('/')[1] ?? '', scope: 'global' }));
   }
 
+  /** Adds a NIC to the DHCP and DNS of a bridge. Does nothing on an OVN network: see {@link writePort}. */
   async reserve(project: string, network: string, nic: NicReservation): Promise<ReservedAddresses> {
-    const found = await this.store.read((view) => this.bridged(view, project, network));
+    const found = await this.store.read((view) => this.find(view, project, network));
     if (found === undefined) throw invalid(`Failed to load network ${quote(network)} for project ${quote(project)}: Network not found`);
-    if (found.type === 'ovn') return nic;
+    if (capabilitiesOf(found).appliesAfterCommit) return nic;
     return networkDriver(this.drivers, found.type).reserve(this.specs.of(found), nic);
   }
 
+  /** The address filters and ACL rules of a NIC; undefined if all traffic passes. @throws Fault `invalid` for an unknown ACL */
   async rules(project: string, device: Device, nic: NicReservation): Promise<NicRules | undefined> {
     if (!wantsFilter(device)) return undefined;
     const network = await this.managedNetwork(project, device);
-    // OVN carries them out itself.
-    if (network !== undefined && (await this.store.read((view) => this.bridged(view, project, network)))?.type === 'ovn') return undefined;
+    const found = network === undefined ? undefined : await this.store.read((view) => this.find(view, project, network));
+    // The firewall of the host does not see the traffic of such a network, which applies the rules itself.
+    if (found !== undefined && capabilitiesOf(found).hostInterface === 'none') return undefined;
     const reserved = network === undefined || (nic.pin ?? []).length === 0 ? nic : await this.reserve(project, network, nic);
-    // Where no address can be had, none may be used.
+    // If the network has no address for the NIC, the filter allows none.
     const fixed = { ...device, 'ipv4.address': reserved.ipv4 ?? 'none', 'ipv6.address': reserved.ipv6 ?? 'none' };
     const lists = await this.store.read((view) => namedAcls(view, effectiveProject(view, project, 'networks'), device['security.acls']));
     await this.sets.require('bridge', lists);
@@ -117,39 +135,43 @@ export class NicAttachmentsService implements NicAttachments {
     };
   }
 
+  /** Undoes {@link reserve}. Does nothing if the network was deleted. */
   async release(project: string, network: string, nic: NicRelease): Promise<void> {
-    const found = await this.store.read((view) => this.bridged(view, project, network));
-    if (found !== undefined && found.type !== 'ovn') await networkDriver(this.drivers, found.type).release(found, nic);
+    const found = await this.store.read((view) => this.find(view, project, network));
+    if (found !== undefined && !capabilitiesOf(found).appliesAfterCommit) await networkDriver(this.drivers, found.type).release(found, nic);
   }
 
+  /** Call before a new or changed NIC is committed. Like the next two, does nothing on a bridge. @throws Fault if OVN would refuse it */
   admitPort(project: string, network: string, nic: NicReservation): Promise<void> {
-    return this.onOvn(project, network, (driver, found) => driver.admit(this.specs.of(found), nic));
+    return this.ifDeferred(project, network, (driver, found) => driver.admit?.(this.specs.of(found), nic));
   }
 
+  /** Call after the commit: stores the NIC's addresses, then writes its port to OVN as the database has it. */
   writePort(project: string, network: string, nic: NicReservation): Promise<void> {
-    return this.onOvn(project, network, (driver, found) => driver.reserve(this.specs.of(found), nic));
+    return this.ifDeferred(project, network, (driver, found) => driver.reserve(this.specs.of(found), nic));
   }
 
+  /** Call after the commit: removes the port from OVN, unless the database still has the NIC. */
   removePort(project: string, network: string, nic: NicRelease): Promise<void> {
-    return this.onOvn(project, network, (driver, found) => driver.release(found, nic));
+    return this.ifDeferred(project, network, (driver, found) => driver.release(found, nic));
   }
 
-  private async onOvn(project: string, name: string, work: (driver: OvnDriver, network: NetworkRecord) => Promise<unknown>): Promise<void> {
-    const network = this.store.readNow((view) => this.bridged(view, project, name));
-    const driver = network?.type === 'ovn' ? networkDriver(this.drivers, network.type) : undefined;
-    if (network !== undefined && driver instanceof OvnDriver) await work(driver, network);
+  /** Runs `work` only for a network that applies its NICs after the commit. */
+  private async ifDeferred(project: string, name: string, work: (driver: NetworkDriver, network: NetworkRecord) => unknown): Promise<void> {
+    const network = this.store.readNow((view) => this.find(view, project, name));
+    if (network !== undefined && capabilitiesOf(network).appliesAfterCommit) await work(networkDriver(this.drivers, network.type), network);
   }
 
-  /** By name first in the networks the project uses, then among the default project's, where a `parent` is looked for. */
-  private bridged(view: Parameters<typeof findNetwork>[0], project: string, name: string): NetworkRecord | undefined {
+  /** Looks in the networks that the project uses, then in the default project, which has the bridges that a `parent` names. */
+  private find(view: View, project: string, name: string): NetworkRecord | undefined {
     const owner = effectiveProject(view, project, 'networks');
     return findNetwork(view, this.member(), owner, name) ?? findNetwork(view, this.member(), DEFAULT_PROJECT, name);
   }
 
   private async attachmentOf(network: NetworkRecord): Promise<NicAttachment> {
-    const { id, name, type, config } = requireAttachable(network);
+    const { id, name, config } = requireAttachable(network);
     const mtu = config['bridge.mtu'] ?? '';
-    if (type === 'ovn')
+    if (capabilitiesOf(network).hostInterface === 'none')
       return { parent: '', mtu: Number(mtu || '1500'), network: name, hairpin: false, ovn: { ...this.ovn.integration(), network: id } };
     const forwards = this.store
       .readNow((view) => listNetworkForwards(view, id))
@@ -158,7 +180,7 @@ export class NicAttachmentsService implements NicAttachments {
     return { parent: name, mtu: mtu === '' ? undefined : Number(mtu), network: name, hairpin };
   }
 
-  private named(view: Parameters<typeof findNetwork>[0], project: string, name: string): NetworkRecord {
+  private named(view: View, project: string, name: string): NetworkRecord {
     const owner = effectiveProject(view, project, 'networks');
     try {
       return getNetwork(view, this.member(), owner, name);
@@ -168,9 +190,11 @@ export class NicAttachmentsService implements NicAttachments {
   }
 }
 
-/** @throws Fault for a network that nothing can be attached to. */
+const describesParent = (network: NetworkRecord): boolean => capabilitiesOf(network).hostInterface === 'parent';
+
+/** @throws Fault for a network that cannot take NICs as ports */
 function requireAttachable(network: NetworkRecord): NetworkRecord {
-  if (network.type !== 'bridge' && network.type !== 'ovn') throw notImplemented(`network type ${network.type}`);
+  if (describesParent(network)) throw notImplemented(`network type ${network.type}`);
   return requireCreated(network);
 }
 
@@ -181,7 +205,7 @@ function requireCreated(network: NetworkRecord): NetworkRecord {
 
 const filled = (options: Device): Device => Object.fromEntries(Object.entries(options).filter(([, value]) => value !== ''));
 
-/** An interface may go away while it is looked at; whoever attaches to it says so. */
+/** Undefined if the interface has disappeared. The driver reports that when it attaches the NIC. */
 async function mtuOf(name: string): Promise<number | undefined> {
   const text = await readFile(`/sys/class/net/${name}/mtu`, 'utf8').catch(() => '');
   return text === '' ? undefined : Number(text);

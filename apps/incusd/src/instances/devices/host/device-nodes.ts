@@ -1,29 +1,22 @@
-import { join, relative } from 'node:path';
-import { Injectable } from '@nestjs/common';
+import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { isTrue, isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
-import { allowedDiskParent } from '@incus/api/projects/project-restrictions.js';
-import { nodeMount, withShadows } from '@incus/drivers/instance/spec/device-node.js';
-import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
-import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
-import type { DeviceNode, MadeSource, Subdirectory } from '@incus/drivers/instance/spec/made-source.js';
+import { isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { deviceNumber } from '@incus/drivers/host/device-number.js';
 import { infinibandFiles } from '@incus/drivers/host/devices/infiniband-files.js';
-import { madeNodes } from '@incus/drivers/instance/lxc/made-sources.js';
 import { UDEV_DATA } from '@incus/drivers/host/devices/udev-files.js';
-import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
-import { Settings } from '../../../config/settings.js';
-import { StoreOf } from '../../../store.port.js';
+import type { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
+import { madeNodes } from '@incus/drivers/instance/lxc/made-sources.js';
+import { nodeMount, withShadows } from '@incus/drivers/instance/spec/device-node.js';
+import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
+import type { DeviceNode } from '@incus/drivers/instance/spec/made-source.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import { instanceKey } from '../../../access/qualified-names.js';
+import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 import { followsHardware, hardwareDevices, hardwareFiles } from './host-hardware.js';
-import { type DeviceEntry, devicesOfType, instanceKey } from '../../core/instance-spec.js';
-import { statSource } from './disk-sources.js';
+import { statSource } from './stat-source.js';
 
 type Instance = Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices' | 'expandedConfig'>;
-
-type SubdirectorySource = { readonly source: string; readonly made: Subdirectory };
 
 const DEFAULT_MODE = 0o660;
 
@@ -43,20 +36,16 @@ const unixDevices = (devices: InstanceRecord['expandedDevices']): DeviceEntry[] 
 
 const sourceOf = (device: Readonly<Record<string, string>>): string => device['source'] || device['path'] || '';
 
-/** What instances get of the host's files: devices, and folders that projects are restricted to. */
-@Injectable()
-export class HostSources {
-  readonly hardware: SysTree;
-
+/** Finds the device nodes of the host that a container gets. */
+export class DeviceNodes {
+  /** @param devicesDir The driver creates the nodes below it, in a directory for each instance. */
   constructor(
-    @Settings private readonly settings: Settings,
-    @StoreOf private readonly store: Store,
-  ) {
-    this.hardware = new SysTree(settings.paths.hardware);
-  }
+    private readonly hardware: SysTree,
+    private readonly devicesDir: string,
+  ) {}
 
   /** Device files of an instance. @throws Fault `invalid` naming a device that is required and missing, or another kind of file */
-  async nodes(instance: Instance, idmap: readonly IdRange[]): Promise<MountSpec[]> {
+  async of(instance: Instance, idmap: readonly IdRange[]): Promise<MountSpec[]> {
     const mounts = await Promise.all(unixDevices(instance.expandedDevices).map((entry) => this.node(instance, idmap, entry)));
     const found = await Promise.all(hardwareDevices(instance.expandedDevices).map((entry) => this.found(instance, idmap, entry)));
     const ports = await Promise.all(
@@ -86,31 +75,6 @@ export class HostSources {
     return files.map(({ path, ...node }) => nodeMount(this.directoryOf(instance), entry[0], path, { ...node, ...rights }));
   }
 
-  /**
-   * Where a disk's source is taken from when links must not lead out of the folder it belongs to.
-   * @throws Fault `invalid` for what a restricted project may not have.
-   */
-  confined(instance: Instance, name: string, device: Readonly<Record<string, string>>): SubdirectorySource | undefined {
-    const source = device['source'] ?? '';
-    const parent = this.store.readNow((view) => allowedDiskParent(getProject(view, instance.project).config, source));
-    if (parent === '') return undefined;
-    if (parent === undefined) throw invalid(`Disk source path ${quote(source)} not allowed by project for disk ${quote(name)}`);
-    if (isTrue(device['shift'])) throw invalid('The "shift" property cannot be used with a restricted source path');
-    return this.part(instance, name, parent, relative(parent, source) || '.');
-  }
-
-  /** What `path` leads to below `directory`, made for one instance. */
-  part(instance: Instance, name: string, directory: string, path: string): SubdirectorySource {
-    const made: Subdirectory = { kind: 'part', directory, path };
-    return { source: join(this.directoryOf(instance), `disk.${encodeURIComponent(name)}`), made };
-  }
-
-  /** The file system on a block device, mounted for one instance. */
-  filesystem(instance: Instance, name: string, blockDevice: string, readonly: boolean): Required<Pick<MountSpec, 'source' | 'made'>> {
-    const made: MadeSource = { kind: 'filesystem', blockDevice, readonly };
-    return { source: join(this.directoryOf(instance), `disk.${encodeURIComponent(name)}`), made };
-  }
-
   private async node(instance: Instance, idmap: readonly IdRange[], [name, device]: DeviceEntry): Promise<MountSpec | undefined> {
     const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
     const source = sourceOf(device);
@@ -137,7 +101,7 @@ export class HostSources {
   }
 
   private directoryOf({ project, name }: Instance): string {
-    return join(this.settings.paths.devices, instanceKey(project, name));
+    return join(this.devicesDir, instanceKey(project, name));
   }
 }
 

@@ -1,26 +1,21 @@
 import { constants } from 'node:fs';
 import { open, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Inject, Injectable } from '@nestjs/common';
+import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { type DeviceEntry, rootDisk } from '../../core/device-selectors.js';
+import { statSource } from '../host/stat-source.js';
+import { attachedDisks, isDiskRequired } from './disk-selectors.js';
+import type { DiskSources } from './disk-sources.js';
+import { limitsOf } from './io-limits.js';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
-import { diskLimits } from '@incus/api/devices/disk-limits.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseRawIdmap } from '@incus/api/values/raw-idmap.js';
 import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
-import { statSource } from '../host/disk-sources.js';
-import { HostSources } from '../host/host-sources.js';
+import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
-import { type DeviceEntry, attachedDisks, isDiskRequired, rootDisk } from '../../core/instance-spec.js';
-
-/** What a virtual machine gets of its disk devices: disks of its own, and folders that it shares with the host. */
-export interface VmDisks {
-  readonly disks: readonly DiskSpec[];
-  readonly shares: readonly ShareSpec[];
-}
 
 type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
 
@@ -30,18 +25,17 @@ const ROOT_PRIORITY = '1';
 /** File systems on which direct access to images is slow or unsafe, by the magic number of statfs(2): btrfs and ZFS. */
 const CACHED_FILE_SYSTEMS = new Set([0x9123683e, 0x2fc12fc1]);
 
-/** Turns the disk devices of a virtual machine into what its driver needs. */
-@Injectable()
-export class DiskSpecs {
+/** Turns the disk devices of a VM into block devices and shared directories. */
+export class VmDisks {
   constructor(
-    @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(HostSources) private readonly host: HostSources,
+    private readonly volumes: InstanceVolumes,
+    private readonly sources: DiskSources,
   ) {}
 
-  /** @param volumePath Directory of the instance's own volume. @throws Fault naming the device */
-  async of(instance: InstanceRecord, volumePath: string): Promise<VmDisks> {
+  /** @throws Fault naming the device */
+  async addTo(spec: VmSpec, instance: InstanceRecord): Promise<VmSpec> {
     const [rootName, root] = rootDisk(instance.expandedDevices);
-    const disk = await diskIn(volumePath);
+    const disk = await diskIn(spec.volumePath);
     if (disk === undefined) throw invalid(`Failed to start device ${quote(rootName)}: The volume has no disk`);
     const disks = [
       await diskOf([rootName, { 'boot.priority': ROOT_PRIORITY, ...root }], {
@@ -55,17 +49,17 @@ export class DiskSpecs {
     for (const entry of attachedDisks(instance.expandedDevices)) {
       const found = await this.sourceOf(instance, entry);
       if (found === undefined) continue;
-      if ('folder' in found) shares.push(found.folder);
+      if ('share' in found) shares.push(found.share);
       else disks.push(await diskOf(entry, found));
     }
-    return { disks, shares };
+    return { ...spec, disks: [...disks, ...spec.disks], mounts: [...spec.mounts, ...shares] };
   }
 
   /** Undefined: it is missing, and the instance may start without it. */
   private async sourceOf(
     instance: InstanceRecord,
     [name, device]: DeviceEntry,
-  ): Promise<Source | { readonly folder: ShareSpec } | undefined> {
+  ): Promise<Source | { readonly share: ShareSpec } | undefined> {
     const { source = '', pool = '' } = device;
     const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
     const readonly = isTrue(device['readonly']);
@@ -75,8 +69,8 @@ export class DiskSpecs {
       const [volume = '', ...inside] = source.split('/');
       const { path, content } = await this.volumes.custom(pool, instance.project, volume);
       if (content === 'filesystem') {
-        const part = inside.length === 0 ? { source: path } : this.host.part(instance, name, path, inside.join('/'));
-        return { folder: folderOf([name, device], part, fail) };
+        const part = inside.length === 0 ? { source: path } : this.sources.part(instance, name, path, inside.join('/'));
+        return { share: shareOf([name, device], part, fail) };
       }
       const isDisc = content === 'iso';
       const disk = await diskIn(path);
@@ -89,8 +83,8 @@ export class DiskSpecs {
       if (!isDiskRequired(device)) return undefined;
       throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`);
     }
-    const confined = this.host.confined(instance, name, device);
-    if (found.isDirectory()) return { folder: folderOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
+    const confined = this.sources.confined(instance, name, device);
+    if (found.isDirectory()) return { share: shareOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
     if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a folder, a disk image or a block device');
     // Its user could exchange the file between this check and the start.
     if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');
@@ -110,19 +104,19 @@ function threadsOf(device: DeviceEntry[1]): { readonly threads?: number } {
   return threads === 0 ? {} : { threads };
 }
 
-const FOLDER_BUSES = ['auto', '9p', 'virtiofs'] as const;
-const FOLDER_CACHES = ['none', 'metadata', 'unsafe'] as const;
+const SHARE_BUSES = ['auto', '9p', 'virtiofs'] as const;
+const SHARE_CACHES = ['none', 'metadata', 'unsafe'] as const;
 const DISK_BUSES: readonly DiskSpec['bus'][] = ['virtio-scsi', 'virtio-blk', 'nvme', 'usb'];
 const DISK_CACHES: readonly DiskSpec['cache'][] = ['none', 'writeback', 'unsafe'];
 
-function folderOf(
+function shareOf(
   [name, device]: DeviceEntry,
   from: Pick<ShareSpec, 'source' | 'made' | 'owners'>,
   fail: (why: string) => Error,
 ): ShareSpec {
   if (!device['path']) throw fail('Missing mount "path" setting');
-  const bus = FOLDER_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
-  const cache = FOLDER_CACHES.find((one) => one === device['io.cache']);
+  const bus = SHARE_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
+  const cache = SHARE_CACHES.find((one) => one === device['io.cache']);
   if (bus === undefined) throw fail(`Folders cannot be shared by ${quote(device['io.bus'] ?? '')}`);
   if (device['io.cache'] === 'writeback') throw fail('"writeback" is a cache mode of disks, not of folders');
   return {
@@ -157,17 +151,6 @@ async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSp
     cache,
     bootPriority: Number(device['boot.priority'] || '0'),
     limits: limitsOf(device),
-  };
-}
-
-/** Empty: none. */
-export function limitsOf(device: DeviceEntry[1]): DiskSpec['limits'] {
-  const { read, write } = diskLimits(device);
-  return {
-    ...(read.bytes ? { readBytesPerSecond: read.bytes } : {}),
-    ...(read.operations ? { readsPerSecond: read.operations } : {}),
-    ...(write.bytes ? { writtenBytesPerSecond: write.bytes } : {}),
-    ...(write.operations ? { writesPerSecond: write.operations } : {}),
   };
 }
 

@@ -1,0 +1,11 @@
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import { rootDisk } from './device-selectors.js';
+
+/** The volume behind the root disk of an instance. @throws Fault `invalid` unless there is exactly one root disk */
+export function rootVolumeOf(instance: Pick<InstanceRecord, 'project' | 'name' | 'type' | 'expandedDevices'>): InstanceVolume {
+  const { pool = '', size, 'size.state': stateSize } = rootDisk(instance.expandedDevices)[1];
+  const { project, name, type } = instance;
+  return { pool, project, name, key: instanceKey(project, name), type, size, stateSize };
+}

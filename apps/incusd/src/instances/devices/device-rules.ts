@@ -1,0 +1,50 @@
+import type { DeviceKind } from '@incus/api/devices/device-kinds.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { AdmissionRequest, InstanceActivity, OptionsByKind, ValidationRequest } from './device-type.js';
+import { DEVICE_TYPES, typesFor } from './registry.js';
+
+/** The kinds that this daemon can attach. `none` only hides a device of a profile, so it needs no type. */
+export const supportedKinds = (instanceType: InstanceType): ReadonlySet<DeviceKind> =>
+  new Set(['none', ...DEVICE_TYPES.flatMap(({ kinds }) => kinds[instanceType])]);
+
+export const unsupportedOptions = (instanceType: InstanceType): OptionsByKind =>
+  Object.fromEntries(DEVICE_TYPES.flatMap((type) => Object.entries(type.unsupportedOptions?.[instanceType] ?? {})));
+
+/** @throws Fault */
+export function validateByType(view: View, request: ValidationRequest): void {
+  for (const type of typesFor('validate')) type.validate?.(view, request);
+}
+
+/** @throws Fault */
+export function admitDevices(view: View, request: AdmissionRequest): void {
+  for (const type of typesFor('admit')) type.admit?.(view, request);
+}
+
+/** @throws Fault if a different instance uses something that a device needs exclusively */
+export function checkDevicesAtStart(view: View, instance: InstanceRecord, activity: InstanceActivity): void {
+  for (const type of typesFor('checkStart')) type.checkStart?.(view, instance, activity);
+}
+
+/** The volatile keys that a new instance, or one with changed devices, still needs. */
+export const missingVolatile = (devices: DevicesMap, config: ConfigMap, randomMac: () => string): ConfigMap =>
+  Object.fromEntries(
+    typesFor('missingVolatile').flatMap((type) => Object.entries(type.missingVolatile?.(devices, config, randomMac) ?? {})),
+  );
+
+export const deviceKeysAfterStop = (devices: DevicesMap): ConfigMap =>
+  Object.fromEntries(typesFor('keysAfterStop').flatMap((type) => Object.entries(type.keysAfterStop?.(devices) ?? {})));
+
+/** `volatile.NAME.*` keys that belong to the instance, not to a device with that name. */
+const INSTANCE_PREFIXES = ['last_state', 'idmap', 'uuid', 'cloud-init'];
+
+/** Whether a key is a `volatile.DEVICE.*` key that its device no longer needs. */
+export function isStaleVolatile(key: string, devices: DevicesMap): boolean {
+  const [, name, field] = /^volatile\.([^.]+)\.(.+)$/.exec(key) ?? [];
+  if (name === undefined || field === undefined || INSTANCE_PREFIXES.includes(name)) return false;
+  const device = Object.hasOwn(devices, name) ? devices[name] : undefined;
+  if (field === 'bus' || field.startsWith('last_state.')) return device === undefined;
+  return DEVICE_TYPES.some((type) => type.isStaleVolatile?.(field, device) === true);
+}

@@ -1,0 +1,115 @@
+import { join } from 'node:path';
+import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
+import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { rootDisk } from '../../core/device-selectors.js';
+import { rootVolumeOf } from '../../core/root-volume.js';
+import { statSource } from '../host/stat-source.js';
+import { attachedDisks, isDiskRequired } from './disk-selectors.js';
+import type { DiskSources } from './disk-sources.js';
+import { limitsOf } from './io-limits.js';
+
+/** Turns the disk devices of a container into mounts, I/O limits and delegated datasets. */
+export class ContainerDisks {
+  constructor(
+    private readonly volumes: InstanceVolumes,
+    private readonly sources: DiskSources,
+  ) {}
+
+  /** @throws Fault naming the device */
+  async addTo(spec: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {
+    const { volumePath, idmap } = spec;
+    const mounts = [...spec.mounts];
+    const limited = [{ path: volumePath, limits: limitsOf(rootDisk(instance.expandedDevices)[1]) }];
+    for (const [name, device] of attachedDisks(instance.expandedDevices)) {
+      const mount = await this.mount(instance, name, device);
+      if (mount === undefined) continue;
+      mounts.push(mount);
+      limited.push({ path: pathOf(mount), limits: limitsOf(device) });
+    }
+    const isLimited = ({ limits }: (typeof limited)[number]): boolean => Object.keys(limits).length > 0;
+    const datasets = await this.datasets(instance);
+    if (datasets.length > 0 && idmap.length === 0) throw invalid('Volumes with zfs.delegate need an unprivileged container');
+    if (datasets.length > 0 && !mounts.some(({ target }) => target === ZFS_CONTROL.target)) mounts.push(ZFS_CONTROL);
+    return { ...spec, mounts, limited: limited.filter(isLimited), datasets };
+  }
+
+  /** The delegated volumes that a container may write to as a whole. */
+  private async datasets(instance: InstanceRecord): Promise<string[]> {
+    const datasets: string[] = [];
+    for (const { type, pool = '', source = '', readonly, attached } of Object.values(instance.expandedDevices)) {
+      if (type !== 'disk' || pool === '' || source.includes('/') || isTrue(readonly) || isFalse(attached)) continue;
+      const volume = source === '' ? rootVolumeOf(instance) : ({ pool, project: instance.project, type: 'custom', name: source } as const);
+      const dataset = await this.volumes.delegate(volume);
+      if (dataset !== undefined) datasets.push(dataset);
+    }
+    return datasets;
+  }
+
+  private async mount(instance: InstanceRecord, name: string, device: Readonly<Record<string, string>>): Promise<MountSpec | undefined> {
+    // Where it was configured before paths were asked for: it would cover the root.
+    if (!device['path']) throw invalid(`Failed to start device "${name}": "path" is missing. Set it, or remove the device`);
+    const { path, isUnmapped = false, ...source } = await this.sourceOf(instance, name, device);
+    const found = await statSource(name, path);
+    if (found === undefined) {
+      if (!isDiskRequired(device)) return undefined;
+      throw new Fault('invalid', `Failed to start device "${name}": Missing source path "${device['source'] ?? ''}" for disk "${name}"`);
+    }
+    const pool = device['pool'] ?? '';
+    const readonly = isTrue(device['readonly']);
+    const isDisk = pool === '' && found.isBlockDevice();
+    return {
+      device: name,
+      ...(isDisk ? this.sources.filesystem(instance, name, path, readonly) : source),
+      // As for the contract, a path without a slash begins at the root too.
+      target: join('/', device['path'] ?? ''),
+      readonly,
+      recursive: isTrue(device['recursive']),
+      isFile: !isDisk && !found.isDirectory(),
+      // Host paths keep the host's ids unless shifting was asked for; a pool's own volumes belong to the instance.
+      idmapped: (pool !== '' && !isUnmapped) || isTrue(device['shift']),
+      options: [...(device['raw.mount.options'] ?? '').split(','), device['propagation'] ?? ''].filter((option) => option !== ''),
+    };
+  }
+
+  /** What is mounted, and at which path of the host it can be looked at. */
+  private async sourceOf(
+    instance: InstanceRecord,
+    name: string,
+    device: Readonly<Record<string, string>>,
+  ): Promise<Pick<MountSpec, 'source' | 'made'> & { readonly path: string; readonly isUnmapped?: boolean }> {
+    const source = device['source'] ?? '';
+    const pool = device['pool'] ?? '';
+    if (pool !== '') {
+      const [volume = '', ...inside] = source.split('/');
+      const { path, isUnmapped } = await this.volumes.custom(pool, instance.project, volume);
+      if (inside.length === 0) return { path, isUnmapped, source: path };
+      return { path: join(path, ...inside), isUnmapped, ...this.sources.part(instance, name, path, inside.join('/')) };
+    }
+    if (
+      source.startsWith('tmpfs:') ||
+      source.startsWith('ceph:') ||
+      source.startsWith('cephfs:') ||
+      source.startsWith('cloud-init:') ||
+      source.startsWith('agent:')
+    ) {
+      throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device "${name}")`);
+    }
+    if (!source.startsWith('/')) throw invalid(`Invalid source "${source}" of disk "${name}"`);
+    return { path: source, source, ...this.sources.confined(instance, name, device) };
+  }
+}
+
+/** Where the host has what is mounted, before anything is made for the instance. */
+function pathOf({ source, made }: MountSpec): string {
+  if (made?.kind === 'part') return made.directory;
+  return made?.kind === 'filesystem' ? made.blockDevice : source;
+}
+
+const ZFS_CONTROL: MountSpec = {
+  ...{ device: 'zfs.delegate', source: '/dev/zfs', target: '/dev/zfs' },
+  ...{ readonly: false, recursive: false, isFile: true, idmapped: false, options: [] },
+};

@@ -1,0 +1,61 @@
+import { existsSync, lstatSync } from 'node:fs';
+import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
+import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
+import { exclusiveVolumesOf, holdersOf } from '@incus/db/repositories/admission/volume-claims.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { refuseWrappedFile } from '@incus/drivers/instance/qemu/devices/wrapped-disks.js';
+import { devicesOfType } from '../../core/device-selectors.js';
+import type { AdmissionRequest, InstanceActivity, ValidationRequest } from '../device-type.js';
+import { validateDevice } from '../validation-errors.js';
+import { attachedDisks, isDiskRequired } from './disk-selectors.js';
+
+/** @throws Fault `invalid` for a new size that a VM cannot work with */
+export function requireUsableSizes({ instance, devices, existing, isArriving }: ValidationRequest): void {
+  if (instance?.type !== 'virtual-machine' || isArriving) return;
+  for (const [name, disk] of devicesOfType(devices, 'disk'))
+    for (const key of ['size', 'size.state'])
+      if (disk[key] !== existing[name]?.[key]) validateDevice(name, () => requireUsableDiskSize(key, disk[key]));
+}
+
+/**
+ * The host path of a new disk must exist, unless the disk is optional. A VM takes only raw images. Unchanged disks are not checked.
+ * @throws Fault `invalid`, naming the device
+ */
+export function requireHostPaths(view: View, { before: former, after, isElsewhere }: AdmissionRequest): void {
+  if (isElsewhere) return;
+  const before = former?.expandedDevices ?? {};
+  // The daemon reads no file that a restricted client names before all restrictions have passed: there, the start checks the format.
+  const checksFormat = after.type === 'virtual-machine' && !isRestrictedProject(getProject(view, after.project).config);
+  for (const [name, device] of attachedDisks(after.expandedDevices)) {
+    const { source = '', pool = '' } = device;
+    if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
+    // An optional source may be out of reach, which the start reports.
+    if (checksFormat && existsSync(source)) refuseWrappedFile(name, source);
+    if (isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
+      throw faultFrom(
+        `Failed add validation for device ${quote(name)}`,
+        invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`),
+      );
+  }
+}
+
+/**
+ * Earlier versions let two VMs get one unshared block volume. Both stay usable, but only one at a time.
+ * @throws Fault `conflict`, naming the other instance
+ */
+export function refuseBusyVolumes(view: View, instance: InstanceRecord, activity: InstanceActivity): void {
+  const isRunning = ({ id = 0, nodeId, config }: JudgedInstance): boolean =>
+    nodeId === instance.nodeId ? activity.isActive(id) : config['volatile.last_state.power'] === 'RUNNING';
+  for (const [device, volume] of exclusiveVolumesOf(view, instance)) {
+    const other = holdersOf(view, volume).find((holder) => holder.id !== instance.id && isRunning(holder));
+    if (other === undefined) continue;
+    throw conflict(
+      `Failed start validation for device ${quote(device)}: Block volume ${quote(volume.name)} is in use by instance ${quote(other.name)}. Stop that instance, or set security.shared=true on the volume`,
+    );
+  }
+}

@@ -1,0 +1,24 @@
+import type { DeviceType } from '../device-type.js';
+import { ContainerDisks } from './container-disks.js';
+import { refuseBusyVolumes, requireHostPaths, requireUsableSizes } from './disk-checks.js';
+import { DiskSources } from './disk-sources.js';
+import { VmDisks } from './vm-disks.js';
+
+const CEPH_OPTIONS = ['ceph.cluster_name', 'ceph.user_name'];
+
+/** The root disk, custom volumes and paths of the host. */
+export const DISK_DEVICE: DeviceType = {
+  kinds: { container: ['disk'], 'virtual-machine': ['disk'] },
+  unsupportedOptions: { container: { disk: ['size.state', ...CEPH_OPTIONS] }, 'virtual-machine': { disk: CEPH_OPTIONS } },
+  validate: (_view, request) => requireUsableSizes(request),
+  admit: requireHostPaths,
+  checkStart: refuseBusyVolumes,
+  handler({ store, settings, volumes }) {
+    const sources = new DiskSources(store, settings.paths.devices);
+    const [containers, vms] = [new ContainerDisks(volumes, sources), new VmDisks(volumes, sources)];
+    return {
+      renderContainer: (spec, instance) => containers.addTo(spec, instance),
+      renderVm: (spec, instance) => vms.addTo(spec, instance),
+    };
+  },
+};

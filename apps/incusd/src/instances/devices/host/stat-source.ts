@@ -1,0 +1,16 @@
+import type { Stats } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
+
+/**
+ * Looks at the path of the host that a device names.
+ * @returns Undefined only if it is missing: an optional disk on a failing file system must not be left out silently.
+ * @throws Fault `invalid`, naming the device
+ */
+export const statSource = (device: string, path: string): Promise<Stats | undefined> =>
+  ifPresent(stat(path)).catch((cause: unknown) => {
+    const message = `Failed to start device ${quote(device)}: Cannot access its source: ${publicMessageOf(cause)}`;
+    throw new Fault('invalid', message, { path }, { cause });
+  });

@@ -1,0 +1,133 @@
+import { isDeepStrictEqual } from 'node:util';
+import { faultFrom } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { instancesWithAddresses } from '@incus/db/repositories/nic-addresses.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { ContainerSpec, InstanceSpec, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { NicReservation } from '@incus/drivers/network/driver.js';
+import { reservationOf } from '../../../networks/core/network-nics.js';
+import type { NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
+import { devicesOfType } from '../../core/device-selectors.js';
+import type { DeviceHandler, DeviceOwner, HeldResources } from '../device-type.js';
+import { refuseStatefulPassthrough } from '../host/host-hardware.js';
+import { allNics } from './nic-selectors.js';
+import { forVm, NicSpecs } from './nic-specs.js';
+import { hostNameKeys } from './nic-volatile.js';
+
+/** A NIC on a managed network. */
+interface Reservation {
+  readonly project: string;
+  readonly network: string;
+  readonly nic: NicReservation;
+}
+
+/**
+ * Connects NICs to their networks. A bridge reserves addresses and DNS names before the commit. OVN only checks a NIC then, and gets
+ * its port after the commit, because all members write that database.
+ */
+export class NicHandler implements DeviceHandler {
+  constructor(
+    private readonly store: Store,
+    private readonly networks: NicAttachments,
+    private readonly specs: NicSpecs,
+  ) {}
+
+  /** The host name of an SR-IOV NIC is that of its virtual function. @throws Fault when none is free */
+  async runKeys(instance: InstanceRecord, running: InstanceRecord | undefined): Promise<ConfigMap> {
+    const known = (device: string): string | undefined => {
+      const key = `volatile.${device}.host_name`;
+      return running === undefined ? undefined : (instance.expandedConfig[key] ?? running.expandedConfig[key]);
+    };
+    const functions = await this.specs.functions(instance, (device) => known(device) !== undefined);
+    return this.store.readNow((view) => hostNameKeys(view, instance, (device) => known(device) ?? functions.get(device)));
+  }
+
+  keysAfterStart(instance: InstanceRecord): ConfigMap {
+    return Object.fromEntries(this.specs.known(instance).map(({ device, hostName }) => [`volatile.${device}.host_name`, hostName]));
+  }
+
+  /** The undo never ends a DHCP lease, because a guest may be using it. */
+  async reserve(instance: DeviceOwner, undo: Undo, before: DeviceOwner | undefined): Promise<void> {
+    const reserved = await this.reservationsOf(before);
+    for (const wanted of await this.reservationsOf(instance)) {
+      const { project, network, nic } = wanted;
+      const former = reserved.find((known) => isSameNic(known, wanted))?.nic;
+      if (!isDeepStrictEqual(former, nic)) await this.networks.admitPort(project, network, nic);
+      undo.add(`restore the address reservations of ${nic.device}`, async () => {
+        if (former === undefined) await this.networks.release(project, network, { ...nic, keepsLeases: true });
+        else await this.networks.reserve(project, network, former);
+      });
+      await this.networks.reserve(project, network, former === undefined ? { ...nic, yields: true } : nic);
+    }
+  }
+
+  async confirm(instance: DeviceOwner): Promise<void> {
+    for (const { project, network, nic } of await this.reservationsOf(instance)) await this.networks.reserve(project, network, nic);
+  }
+
+  async renderContainer(spec: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {
+    return { ...spec, nics: await this.specs.complete(instance) };
+  }
+
+  async renderVm(spec: VmSpec, instance: InstanceRecord): Promise<VmSpec> {
+    const { expandedConfig, expandedDevices } = instance;
+    const passed = allNics(expandedDevices).filter(([, { nictype }]) => nictype === 'physical' || nictype === 'sriov');
+    refuseStatefulPassthrough(expandedConfig, passed);
+    const nics = await this.specs.complete(instance);
+    return { ...spec, nics: nics.map((nic) => forVm(nic, expandedDevices[nic.device])) };
+  }
+
+  renderKnown<Spec extends InstanceSpec>(spec: Spec, instance: InstanceRecord): Spec {
+    return { ...spec, nics: this.specs.known(instance) };
+  }
+
+  async attach(instance: DeviceOwner, before: DeviceOwner | undefined): Promise<void> {
+    for (const { project, network, nic } of without(await this.reservationsOf(instance), await this.reservationsOf(before)))
+      await this.networks.writePort(project, network, nic).catch((error: unknown) => {
+        throw faultFrom(`Failed to write the port of NIC ${quote(nic.device)} to OVN (the instance keeps the NIC)`, error);
+      });
+  }
+
+  async held(instance: InstanceRecord): Promise<HeldResources> {
+    const held = await this.reservationsOf(instance);
+    return {
+      release: async (kept) => this.release(instance, held, await this.reservationsOf(kept)),
+      detach: async (kept) => {
+        for (const { project, network, nic } of without(held, await this.reservationsOf(kept)))
+          await this.networks.removePort(project, network, nic);
+      },
+    };
+  }
+
+  private async release(instance: InstanceRecord, held: readonly Reservation[], kept: readonly Reservation[]): Promise<void> {
+    for (const { project, network, nic } of held.filter((one) => !kept.some((other) => isSameNic(one, other)))) {
+      // Leases are found by MAC address, so one may belong to a copy of the instance.
+      const isShared = (): boolean =>
+        this.store.readNow((view) => instancesWithAddresses(view, instance.nodeId, [nic.hwaddr])).some(({ id }) => id !== instance.id);
+      const keepsLeases = kept.some((other) => other.nic.hwaddr === nic.hwaddr) || (nic.hwaddr !== '' && isShared());
+      await this.networks.release(project, network, { ...nic, keepsLeases });
+    }
+  }
+
+  private async reservationsOf(instance: DeviceOwner | undefined): Promise<Reservation[]> {
+    if (instance === undefined) return [];
+    const { project } = instance;
+    const reservations: Reservation[] = [];
+    for (const [device, nic] of devicesOfType(instance.expandedDevices, 'nic')) {
+      if (!['', 'bridged'].includes(nic['nictype'] ?? '') && (nic['network'] ?? '') === '') continue;
+      const network = await this.networks.managedNetwork(project, nic);
+      if (network !== undefined) reservations.push({ project, network, nic: reservationOf(instance, device, nic) });
+    }
+    return reservations;
+  }
+}
+
+/** Whether both are for the same NIC on the same network, even with different addresses. */
+const isSameNic = (a: Reservation, b: Reservation): boolean =>
+  a.network === b.network && a.nic.device === b.nic.device && a.nic.instanceKey === b.nic.instanceKey;
+
+const without = (all: readonly Reservation[], others: readonly Reservation[]): Reservation[] =>
+  all.filter((one) => !others.some((other) => isDeepStrictEqual(one, other)));

@@ -1,0 +1,87 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
+import type { InstancePost } from '@incus/api/instances/instance.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
+import { findInstance, type InstanceRecord, patchInstanceConfig, renameInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import type { Caller } from '../../access/caller.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../store.port.js';
+import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
+import { backupEvent } from '../../volumes/backups/backups.js';
+import { instanceOwner } from '../../volumes/owner-key.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { rootVolumeOf } from '../core/root-volume.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
+import { InstancePlaces } from '../intents/instance-places.js';
+import { BACKUP_EVENTS } from '../listing/backup-render.js';
+import { instanceById } from './instance-by-id.js';
+
+/** Renames a stopped instance with its volume, backups and DNS names. */
+@Injectable()
+export class InstanceRenameService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstancePlaces) private readonly places: InstancePlaces,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
+  ) {}
+
+  /** @throws Fault before the operation is created */
+  check(instance: InstanceRecord, post: InstancePost): void {
+    requireName(instanceNameError, post.name);
+    if (this.runtime.isRunning(instance.id)) throw invalid('Renaming of running instance not allowed');
+    if (this.store.readNow((view) => findInstance(view, instance.project, post.name)) !== undefined)
+      throw conflict(`Name "${post.name}" already in use`);
+  }
+
+  /** Waits for running backups, because their files are named after the instance. */
+  async rename(caller: Caller, given: InstanceRecord, newName: string): Promise<void> {
+    await this.backups.exclusive(instanceOwner(given.id), () => this.renameNow(caller, given, newName));
+  }
+
+  private async renameNow(caller: Caller, given: InstanceRecord, newName: string): Promise<void> {
+    await this.runtime.exclusive(given.id, 'rename', async () => {
+      const instance = await this.store.read((view) => instanceById(view, given.id));
+      if (this.runtime.isRunning(instance.id)) throw invalid('Renaming of running instance not allowed');
+      const volume = rootVolumeOf(instance);
+      const cloudInitId = randomUUID();
+      const newKey = instanceKey(instance.project, newName);
+      const renamed = { ...volume, name: newName, key: newKey };
+      await this.places.rename(volume, newName, async (undo) => {
+        undo.add('restore the address reservations', () => Undo.run((inner) => this.devices.reserve(instance, inner)));
+        await this.devices.reserve({ ...instance, name: newName }, undo);
+        await this.volumes.rename(volume, newName, newKey);
+        undo.add('rename the volume back', () => this.volumes.rename(renamed, instance.name, volume.key));
+        await this.backups.follow(instancePlace(volume.key), instancePlace(newKey));
+        undo.add('rename the backups back', () => this.backups.follow(instancePlace(newKey), instancePlace(volume.key)));
+        await this.store.transaction(async (tx) => {
+          if (findInstance(tx, instance.project, newName) !== undefined) throw conflict(`Name "${newName}" already in use`);
+          await renameInstance(tx, instance.id, newName);
+          await this.volumes.renameRow(tx, volume, newName);
+          await instanceBackups.followOwner(tx, instance.id, newName);
+          for (const backup of instanceBackups.list(tx, instance.id)) {
+            const context = { old_name: `${instance.name}/${backup.name}` };
+            tx.emit(backupEvent(caller, BACKUP_EVENTS, 'renamed', { ...instance, name: newName }, backup.name, context));
+          }
+          patchInstanceConfig(tx, instance.id, {
+            'volatile.apply_template': instance.config['volatile.apply_template'] ?? 'rename',
+            // A new instance ID makes cloud-init run again.
+            'volatile.cloud-init.instance-id': cloudInitId,
+          });
+          tx.emit(eventOf(caller, 'instance-renamed', { project: instance.project, name: newName }, { old_name: instance.name }));
+        });
+      });
+      // The reservations under the old name are released last, when the rename can no longer fail.
+      await this.devices.release(instance);
+      await this.devices.reattach(instance, { ...instance, name: newName });
+    });
+  }
+}

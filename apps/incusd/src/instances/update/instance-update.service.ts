@@ -1,0 +1,118 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstancePut } from '@incus/api/instances/instance.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import {
+  findInstanceById,
+  getInstance,
+  type InstanceRecord,
+  patchInstanceConfig,
+  updateInstance,
+} from '@incus/db/repositories/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { demandReferences } from '../../access/referenced-objects.js';
+import { StoreOf } from '../../store.port.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { isNicAddressesKey } from '../devices/nic/nic-volatile.js';
+import { Balloons } from '../guest/balloons.js';
+import { GuestEvents } from '../guest/guest-events.js';
+import { configChanges, READY_KEY, withCloudInitId, withVolatile } from '../spec/volatile-keys.js';
+import { editedInstance } from './edited-instance.js';
+import { instanceById } from './instance-by-id.js';
+import { LiveUpdate } from './live-update.service.js';
+
+/** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
+@Injectable()
+export class InstanceUpdateService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(LiveUpdate) private readonly live: LiveUpdate,
+    @Inject(GuestEvents) private readonly guests: GuestEvents,
+    @Inject(Balloons) private readonly balloons: Balloons,
+  ) {}
+
+  /** Call before the operation is created. @throws Fault for a change that would be refused */
+  async check(current: InstanceRecord, put: InstancePut): Promise<void> {
+    await this.store.read((view) => editedInstance(view, this.checks, current, put));
+    await this.checks.raw(put, { config: current.expandedConfig, devices: current.expandedDevices });
+  }
+
+  /**
+   * @param change Computes the new content from the current one, and may refuse (ETag).
+   * @param options Incus 6.0 names no requestor in the event of a change that has no operation.
+   */
+  async update(
+    caller: Caller,
+    name: string,
+    change: (current: InstanceRecord) => InstancePut,
+    options: { readonly announce: 'anonymously' | 'by-name' } = { announce: 'by-name' },
+  ): Promise<void> {
+    const { id } = await this.store.read((view) => getInstance(view, caller.project, name));
+    await this.runtime.exclusive(id, 'update', async () => {
+      const { before, after } = await this.store.read((view) => {
+        const current = instanceById(view, id);
+        const put = change(current);
+        demandReferences(view, caller, current.project, put, current);
+        return { before: current, after: editedInstance(view, this.checks, current, put) };
+      });
+      await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
+      const complete = withCloudInitId(before, await this.withDeviceKeys(before, after));
+      const requestor = options.announce === 'by-name' ? caller : undefined;
+      await this.live.applyAndCommit(before, complete, () => this.storeUpdate(before, complete, requestor));
+      this.guests.changed(before, complete);
+      this.runtime.tellChange(id);
+      await this.live.reattach(before, complete);
+      await this.live.confirm(before, complete);
+      const warning = await this.balloons.follow(before, complete);
+      if (warning !== undefined) caller.warn?.(warning);
+    });
+  }
+
+  /**
+   * Applies a changed profile. Must be called inside the instance's turn.
+   * @param before The instance with the old content of the profile.
+   */
+  async followProfile(before: InstanceRecord): Promise<void> {
+    const current = this.store.readNow((view) => findInstanceById(view, before.id));
+    if (current === undefined) return;
+    const complete = await this.withDeviceKeys(before, current);
+    const changes = configChanges(current.config, complete.config);
+    if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
+    await this.live.apply({ ...before, name: current.name }, complete);
+    await this.live.reattach(before, complete);
+    this.guests.changed(before, complete);
+    this.runtime.tellChange(before.id);
+    // The change of a profile does not wait for each guest.
+    void this.balloons.follow(before, complete);
+  }
+
+  /** Adds the volatile keys that new devices need, and removes those of removed devices. */
+  private withDeviceKeys(before: InstanceRecord, after: InstanceRecord): Promise<InstanceRecord> {
+    const complete = this.store.readNow((view) => withVolatile(view, after));
+    return this.live.withRunKeys(before, complete);
+  }
+
+  private async storeUpdate(before: InstanceRecord, complete: InstanceRecord, requestor: Caller | undefined): Promise<void> {
+    let isReady = false;
+    await this.store.transaction(async (tx) => {
+      // The instance may have stopped or reported that it is ready during the update. Those keys keep their new values.
+      const now = instanceById(tx, before.id).config;
+      const news = Object.entries(now).filter(
+        ([key, value]) => (STATE_KEYS.has(key) || isNicAddressesKey(complete.expandedDevices, key)) && value !== before.config[key],
+      );
+      const content = { ...complete, config: { ...complete.config, ...Object.fromEntries(news) } };
+      isReady = isTrue(content.config[READY_KEY]);
+      await updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), content);
+      tx.emit(eventOf(requestor, 'instance-updated', before));
+    });
+    this.runtime.setReady(before.id, isReady);
+  }
+}
+
+/** The guest changes these by stopping or by reporting that it is ready, without waiting for its turn. */
+const STATE_KEYS = new Set(['volatile.last_state.power', READY_KEY]);

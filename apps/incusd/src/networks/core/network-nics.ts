@@ -1,0 +1,51 @@
+import { Injectable } from '@nestjs/common';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { KnownNic, NicReservation } from '@incus/drivers/network/driver.js';
+import { dnsName, instanceKey } from '../../access/qualified-names.js';
+import { StoreOf } from '../../store.port.js';
+import { nicsOn } from './network-devices.js';
+
+/** Describes a NIC device to the driver of its network. */
+export const reservationOf = (
+  instance: Pick<InstanceRecord, 'project' | 'name' | 'expandedConfig'>,
+  device: string,
+  nic: Readonly<Record<string, string>>,
+): NicReservation => ({
+  instanceKey: instanceKey(instance.project, instance.name),
+  dnsName: dnsName(instance.project, instance.name),
+  device,
+  hwaddr: nic['hwaddr'] ?? instance.expandedConfig[`volatile.${device}.hwaddr`] ?? '',
+  ipv4: address(nic['ipv4.address']),
+  ipv6: address(nic['ipv6.address']),
+  portKey: instance.expandedConfig['volatile.uuid'] ?? '',
+  storedAddresses: listItems(instance.expandedConfig[nicAddressesKey(device)]),
+  config: nic,
+  pin: ([4, 6] as const).filter((family) => isTrue(nic[`security.ipv${family}_filtering`]) && (nic[`ipv${family}.address`] ?? '') === ''),
+});
+
+const address = (text: string | undefined): string | undefined => (text === undefined || text === '' || text === 'none' ? undefined : text);
+
+type NetworkNic = NicReservation & KnownNic & { readonly project: string; readonly instanceId: number };
+
+/** Reads from the database which NICs are on a network, for its leases, reservations and DNS records. */
+@Injectable()
+export class NetworkNics {
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /** @param project That of the network. Each NIC has the project of its instance. @param view Default: this member's replica now. */
+  on(project: string, network: string, view?: View): readonly NetworkNic[] {
+    if (view === undefined) return this.store.readNow((now) => this.on(project, network, now));
+    const nics = nicsOn(view, { project, name: network }).map(({ instanceId, device, options, uuid, hwaddr, addresses, ...instance }) => {
+      const expandedConfig = { 'volatile.uuid': uuid, [`volatile.${device}.hwaddr`]: hwaddr, [nicAddressesKey(device)]: addresses };
+      return {
+        ...reservationOf({ ...instance, expandedConfig }, device, options),
+        ...{ instanceId, hostname: instance.name, project: instance.project, location: instance.location },
+      };
+    });
+    // A NIC without a MAC address gets one before it is used. It must not make the whole network fail.
+    return nics.filter(({ hwaddr }) => hwaddr !== '');
+  }
+}

@@ -1,0 +1,184 @@
+import { compareAddresses, networkAddress, parseCidr, parseIp } from '../values/address.js';
+import type { ConfigMap } from '../values/config-map.js';
+import { isTrue, quote } from '../values/go-text.js';
+import { hostAddressError } from '../values/host-address.js';
+import type { NicKind } from './device-config-keys.js';
+import type { DeviceContext, NetworkFacts, Subject } from './device-context.js';
+import { isSame, optionError } from './option-checks.js';
+
+export function checkNic(kind: NicKind, subject: Subject, context: DeviceContext): string | undefined {
+  const { name, device } = subject;
+  switch (kind) {
+    case 'nic-bridged':
+      return bridgedError(subject, context) ?? nicError(kind, subject, context);
+    case 'nic-ipvlan':
+      return nicError(kind, subject, context) ?? (isSame(device, context.stored?.[name]) ? undefined : ipvlanError(device));
+    case 'nic-ovn':
+      return nicError(kind, subject, context) ?? ovnError(subject, context) ?? promiscuousError(device);
+    default:
+      return nicError(kind, subject, context);
+  }
+}
+
+/** Options a network card cannot have beside `network`, which decides them. */
+const DECIDED_BY_NETWORK: Readonly<Partial<Record<NicKind, readonly string[]>>> = {
+  'nic-bridged': ['nictype', 'parent', 'mtu'],
+  'nic-macvlan': ['nictype', 'parent', 'mtu', 'vlan', 'gvrp', 'mode'],
+  'nic-physical': ['nictype', 'parent', 'mtu', 'vlan', 'gvrp'],
+  'nic-sriov': ['nictype', 'parent', 'mtu', 'vlan'],
+  'nic-ovn': ['mtu'],
+};
+
+const NEEDS_PARENT: ReadonlySet<NicKind> = new Set(['nic-bridged', 'nic-macvlan', 'nic-physical', 'nic-sriov', 'nic-ipvlan']);
+
+function nicError(kind: NicKind, subject: Subject, context: DeviceContext): string | undefined {
+  const { device, nicNames } = subject;
+  if (device.network) {
+    const banned = DECIDED_BY_NETWORK[kind]?.find((option) => device[option]);
+    if (banned !== undefined) return `Cannot use ${quote(banned)} property in conjunction with "network" property`;
+    if (context.findNetwork(device.network)?.status !== 'Created') return 'Specified network is not fully created';
+  } else if (NEEDS_PARENT.has(kind) && !device.parent) {
+    return 'Invalid value for device option "parent": Required value';
+  } else if (kind === 'nic-ovn') {
+    return 'Invalid value for device option "network": Required value';
+  }
+  const error = optionError(subject, context);
+  if (error !== undefined) return error;
+  if (kind === 'nic-routed') {
+    const lonely = ['ipv4', 'ipv6'].find((family) => device[`${family}.routes`] && !device[`${family}.address`]);
+    if (lonely !== undefined) return `${lonely}.routes requires ${lonely}.address to be set`;
+    if (!device.parent && device.vlan) return 'The vlan setting can only be used when combined with a parent interface';
+  }
+  // A profile is not checked against itself: which of its devices an instance gets is not known yet.
+  if (context.instanceType === '' || (nicNames.get(device.name ?? '') ?? 0) < 2) return undefined;
+  return `Invalid value for device option "name": Duplicate NIC name detected ${quote(device.name ?? '')}`;
+}
+
+function bridgedError(subject: Subject, context: DeviceContext): string | undefined {
+  const { device } = subject;
+  const network = context.findNetwork(device.network || device.parent || '');
+  const error =
+    network === undefined ? unmanagedError(device) : (staticAddressError(device, network, 4) ?? staticAddressError(device, network, 6));
+  const hostError = error ?? deadAddressError(subject, network, context);
+  if (hostError !== undefined) return hostError;
+  if (network !== undefined && (network.config['bridge.driver'] ?? 'native') === 'native') {
+    if (device.vlan === '0') return 'VLAN ID 0 is not allowed for native Linux bridges';
+    const tagged = (device['vlan.tagged'] ?? '').split(',').map((id) => id.trim());
+    if (tagged.some((id) => /^0(-|$)/.test(id))) return 'VLAN tagged ID 0 is not allowed for native Linux bridges';
+  }
+  const isFiltered = isTrue(device['security.ipv4_filtering']) || isTrue(device['security.ipv6_filtering']);
+  if (isFiltered && (device.vlan || device['vlan.tagged'])) return 'IP filtering cannot be used with VLAN filtering';
+  const acls = device['security.acls'] ? context.aclsError?.(device['security.acls'], network) : undefined;
+  if (acls !== undefined) return acls;
+  const twice = (device['vlan.tagged'] ?? '').split(',').find((id) => id.trim() !== '' && id.trim() === device.vlan);
+  if (twice === undefined) return undefined;
+  return `Invalid value for device option "vlan.tagged": Tagged VLAN ID ${quote(twice.trim())} cannot be the same as untagged VLAN ID`;
+}
+
+/** Addresses are fixed for both families or for none: OVN has one entry for both. */
+function ovnError(subject: Subject, context: DeviceContext): string | undefined {
+  const { device } = subject;
+  const nesting = context.instanceType === '' ? undefined : nestingError(subject);
+  if (nesting !== undefined) return nesting;
+  const network = context.findNetwork(device.network ?? '');
+  if (network === undefined) return undefined;
+  for (const family of [4, 6] as const) {
+    const key = `ipv${family}.address`;
+    const address = parseIp(device[key] ?? '');
+    if (address === undefined) continue;
+    if (family === 6 && !device['ipv4.address']) return 'Cannot specify "ipv6.address" when "ipv4.address" is not set';
+    const gateway = parseCidr(network.config[key] ?? '');
+    const isInside =
+      gateway !== undefined &&
+      compareAddresses(networkAddress({ address, prefixLength: gateway.prefixLength }), networkAddress(gateway)) === 0;
+    if (!isInside) return `Device IP address ${quote(device[key] ?? '')} not within network ${quote(network.name)} subnet`;
+    if (compareAddresses(address, gateway.address) === 0)
+      return `IP address ${quote(device[key] ?? '')} is assigned to parent managed network device ${quote(device.parent ?? '')}`;
+  }
+  if ((device['ipv4.address'] === 'none') !== (device['ipv6.address'] === 'none'))
+    return "OVN doesn't support disabling IP allocation on only one protocol";
+  return device['security.acls'] ? context.aclsError?.(device['security.acls'], network) : undefined;
+}
+
+/** Subnets and gateways are for mode `l2`, routing tables of the host for `l3s`. */
+function ipvlanError(device: Readonly<ConfigMap>): string | undefined {
+  const families = ['ipv4', 'ipv6'];
+  if (device.mode === 'l2')
+    return families.some((family) => device[`${family}.host_table`]) ? 'host_table option cannot be used in l2 mode' : undefined;
+  const isOnLink = families.some(
+    (family) => device[`${family}.address`]?.includes('/') === true || parseIp(device[`${family}.gateway`] ?? '') !== undefined,
+  );
+  return isOnLink ? 'Addresses with a prefix length, and addresses of gateways, need mode=l2' : undefined;
+}
+
+/** A filtered port of OVN gets only packets for its own addresses. */
+function promiscuousError(device: Readonly<ConfigMap>): string | undefined {
+  const filter = ['mac', 'ipv4', 'ipv6'].map((kind) => `security.${kind}_filtering`).find((option) => isTrue(device[option]));
+  return filter !== undefined && isTrue(device['security.promiscuous'])
+    ? `Cannot use ${quote(filter)} with "security.promiscuous"`
+    : undefined;
+}
+
+/** Rules for `nested`, which names the interface that carries this one. The carrier may come from a profile. */
+function nestingError({ device, all }: Subject): string | undefined {
+  if (!device.nested) return device.vlan ? 'Specifying a VLAN requires that this NIC be nested' : undefined;
+  if (!device.vlan) return 'VLAN must be specified with a nested NIC';
+  const carrier = all[device.nested];
+  if (carrier?.type !== 'nic' || carrier.nested) return `Instance does not have a NIC called ${quote(device.nested)} for nesting under`;
+  return carrier.network === device.network ? undefined : 'The nested parent NIC must be connected to same network as this NIC';
+}
+
+function unmanagedError(device: Readonly<ConfigMap>): string | undefined {
+  for (const family of [4, 6] as const) {
+    const address = device[`ipv${family}.address`];
+    const isFiltered = isTrue(device[`security.ipv${family}_filtering`]);
+    if (isFiltered && !address) {
+      return `IPv${family} filtering requires a manually specified ipv${family}.address when using an unmanaged parent bridge`;
+    }
+    if (!isFiltered && address) return `Cannot use manually specified ipv${family}.address when using unmanaged parent bridge`;
+  }
+  return undefined;
+}
+
+/** An address that no host can have. One that is there already, or that a profile brings, is judged where it is set. */
+function deadAddressError(
+  { name, device, own }: Subject,
+  network: NetworkFacts | undefined,
+  { existing, isArriving }: DeviceContext,
+): string | undefined {
+  if (own[name] === undefined || isArriving === true) return undefined;
+  for (const key of ['ipv4.address', 'ipv6.address']) {
+    const text = device[key] ?? '';
+    const address = text === existing?.[name]?.[key] ? undefined : parseIp(text);
+    const error = address === undefined ? undefined : hostAddressError(address, parseCidr(network?.config[key] ?? ''));
+    if (error !== undefined) return `Invalid value for device option ${quote(key)}: ${quote(text)} reaches no instance: ${error}`;
+  }
+  return undefined;
+}
+
+/** A fixed address must be one the network's DHCP can give out, unless it only serves to filter others. */
+function staticAddressError(device: Readonly<ConfigMap>, network: NetworkFacts, family: 4 | 6): string | undefined {
+  const key = `ipv${family}.address`;
+  const address = device[key];
+  if (!address) return undefined;
+  const isFiltered = isTrue(device[`security.ipv${family}_filtering`]);
+  const gateway = parseCidr(network.config[key] ?? '');
+  const hasDhcp = gateway !== undefined && !['false', '0', 'no', 'off'].includes((network.config[`ipv${family}.dhcp`] ?? '').toLowerCase());
+  const isStateful = family === 4 || isTrue(network.config['ipv6.dhcp.stateful']);
+  if ((!hasDhcp || !isStateful) && !isFiltered) {
+    return family === 4
+      ? `Cannot specify "ipv4.address" when DHCP is disabled (unless using security.ipv4_filtering) on network ${quote(network.name)}`
+      : `Cannot specify "ipv6.address" when DHCP or "ipv6.dhcp.stateful" are disabled (unless using security.ipv6_filtering) on network ${quote(network.name)}`;
+  }
+  const ip = parseIp(address);
+  const isInside =
+    ip !== undefined &&
+    gateway !== undefined &&
+    compareAddresses(networkAddress({ address: ip, prefixLength: gateway.prefixLength }), networkAddress(gateway)) === 0;
+  if (hasDhcp && address !== 'none' && !isInside) {
+    return `Device IP address ${quote(address)} not within network ${quote(network.name)} subnet`;
+  }
+  if (address === 'none' && !isFiltered) return `Cannot have ${key} as none unless using security.ipv${family}_filtering`;
+  if (ip === undefined || gateway === undefined || compareAddresses(ip, gateway.address) !== 0) return undefined;
+  return `IP address ${quote(address)} is assigned to parent managed network device ${quote(device.parent ?? network.name)}`;
+}
