@@ -85,7 +85,7 @@ export const DISK_RULES: DeviceRules = {
   wwn: optional(isWwn),
 };
 
-/** Checks of network card options; each kind takes some of them. */
+/** The checks of NIC options. Each kind of NIC has some of these options. */
 const NIC_CHECKS = {
   acceleration: oneOf('none', 'sriov', 'vdpa'),
   'boot.priority': isUint32,
@@ -147,7 +147,7 @@ const ACLS: readonly NicOption[] = [
   'security.acls.default.ingress.logged',
 ];
 
-/** Options of each kind of network card. `network` and `parent` are required where nic-checks.ts says so. */
+/** The options of each kind of NIC. nic-checks.ts decides where `network` or `parent` is required. */
 const NIC_OPTIONS: Readonly<Record<NicKind, readonly NicOption[]>> = {
   'nic-bridged': [
     ...LIMITS,
@@ -254,7 +254,7 @@ const ovnRate: Check = (value) => {
   }
 };
 
-/** Where a kind reads an option otherwise than the others do. */
+/** Options whose check differs for one kind of NIC. */
 const NIC_OVERRIDES: Readonly<Partial<Record<NicKind, DeviceRules>>> = {
   'nic-bridged': {
     'ipv4.address': optional(addressOrNone(isIpv4)),

@@ -1,6 +1,6 @@
 import type { KeyTexts } from '../values/key-text.js';
 
-/** What each option of a device does. Undefined: it is accepted, but what it asks for is not built. */
+/** The description of each device option. Undefined: the option is accepted, but not implemented. */
 export const DISK_TEXTS: KeyTexts = {
   attached: ['Whether the disk is attached. A CD-ROM that the guest ejects gets `false`.', '`true`'],
   wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],

@@ -32,9 +32,9 @@ test.each([
   [{ nested: 'eth0' }, 'VLAN must be specified with a nested NIC'],
   [{ nested: 'eth9', vlan: '1' }, 'Instance does not have a NIC called "eth9" for nesting under'],
   [{ nested: 'eth0', vlan: '1', network: 'ovn2' }, 'The nested parent NIC must be connected to same network as this NIC'],
-])('an interface in a VLAN of another one: %j', (options, reason) => {
+])('a nested NIC is validated: %j', (options, reason) => {
   const own = { x: { type: 'nic', network: 'ovn', ...options } } as DevicesMap;
-  // The other one comes from a profile.
+  // The parent NIC comes from a profile.
   const check = (): void => validateDevices(own, { root, eth0: { type: 'nic', network: 'ovn' }, ...own }, contextFor('container'));
   if (reason === undefined) expect(check).not.toThrow();
   else expect(check).toThrow(reason);
@@ -103,7 +103,7 @@ describe('devices of a container', () => {
     );
   });
 
-  test('good ones pass', () => {
+  test('valid devices are accepted', () => {
     onContainer({
       data: { type: 'disk', path: '/data', source: '/srv', readonly: 'true', 'user.note': 'x' },
       volume: { type: 'disk', path: '/vol', source: 'vol1', pool: 'p' },
@@ -131,7 +131,7 @@ describe('devices of a container', () => {
     [{ type: 'proxy', listen: 'tcp:1.2.3.4:80', connect: 'tcp:127.0.0.1:80' }, 'proxy device'],
     [{ type: 'unix-char', source: '/dev/kvm' }, 'unix-char device'],
     [{ type: 'nic', network: 'br0', 'security.acls': 'web' }, 'security.acls of nic devices'],
-  ])('%j is a device we name but cannot attach', (device, feature) => {
+  ])('%j is a known kind that is not implemented', (device, feature) => {
     expect(() => onContainer({ x: device })).toThrow(
       expect.objectContaining({ kind: 'not-implemented', message: `Not implemented: ${feature}` }),
     );
@@ -152,7 +152,7 @@ describe('devices of a container', () => {
     onProfile({ a: nic, b: nic });
   });
 
-  test('device names', () => {
+  test('invalid device names are refused', () => {
     expect(() => onContainer({ 'a b': { type: 'none' } })).toThrow('Device validation failed for "a b": Name can only contain');
     expect(() => onContainer({ 'a/b': { type: 'none' } })).toThrow(
       'Device validation failed for "a/b": Name contains invalid character "/"',
@@ -179,7 +179,7 @@ describe('sets of devices', () => {
     expect(rootDisk({ other: { type: 'none' }, root })).toEqual({ name: 'root', config: root });
   });
 
-  test('start order', () => {
+  test('devices are sorted in start order', () => {
     const names = inStartOrder({
       unix2: { type: 'unix-char' },
       unix1: { type: 'unix-char' },
@@ -193,7 +193,7 @@ describe('sets of devices', () => {
     expect(names).toEqual(['nic1', 'nic2', 'nested1', 'disk3', 'disk2', 'disk1', 'unix1', 'unix2']);
   });
 
-  test('changes: in place where the device can, else out and in', () => {
+  test('a changed device is updated in place if possible, else removed and added', () => {
     const nic = { type: 'nic', nictype: 'p2p', name: 'eth0' };
     const changes = deviceChanges(
       { same: nic, limited: nic, renamed: nic, gone: nic },

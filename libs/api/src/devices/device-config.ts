@@ -13,7 +13,7 @@ import { byteLength } from '../values/value-checks.js';
 import { LIST_LIMITS, requireAtMost, requireShortLists } from '../values/list-limits.js';
 import { findNetworkTypeFacts } from '../networks/network-types.js';
 
-/** As `existing`, for devices that come with an instance from elsewhere: they keep their names, and are new otherwise. */
+/** A value of `existing` for devices that arrive from elsewhere: they may keep their names, and are otherwise validated as new. */
 export const arriving = (devices: Readonly<DevicesMap>): DevicesMap => Object.fromEntries(Object.keys(devices).map((name) => [name, {}]));
 
 /**
@@ -71,7 +71,7 @@ function valueCounts(devices: Readonly<DevicesMap>, type: string, option: string
 }
 
 /**
- * What a device is.
+ * The kind of a device.
  *
  * @throws Fault `invalid` for an unknown type, `not-found` when it names a network that does not exist.
  */
@@ -146,7 +146,7 @@ function kindOf(type: string, device: Readonly<ConfigMap>, context: Pick<DeviceC
     case 'gpu':
       return ['mig', 'mdev', 'sriov'].includes(device.gputype ?? '') ? `gpu-${device.gputype}` : 'gpu-physical';
     default:
-      // `nic-bridged` and the like are our words, not types.
+      // `nic-bridged` and similar names are internal kinds, not valid types.
       return type.includes('-') && !type.startsWith('unix-') ? undefined : type;
   }
 }
@@ -160,7 +160,7 @@ function nicTypeOfNetwork(name: string, context: Pick<DeviceContext, 'findNetwor
   return nicType;
 }
 
-/** What devices that are not built are for. */
+/** The hardware that an unimplemented kind needs, for the error message. */
 const HARDWARE_OF_KINDS: Readonly<Partial<Record<DeviceKind, string>>> = {
   'gpu-mig': 'an NVIDIA card with MIG',
 };
@@ -173,6 +173,6 @@ function requireSupport(kind: DeviceKind, device: Readonly<ConfigMap>, context: 
     throw notImplemented(`${kind.replace(/^nic-(.*)$/, '$1 nic').replace(/^gpu-(.*)$/, '$1 gpu')} device${needs}`);
   }
   const ignored = context.unsupportedOptions?.[kind]?.find((option) => device[option] !== 'none' && !isFalseOrEmpty(device[option]));
-  const needs = ignored === 'acceleration' ? ', which needs a network card with a switch of its own (switchdev)' : '';
+  const needs = ignored === 'acceleration' ? ', which needs a NIC in switchdev mode' : '';
   if (ignored !== undefined) throw notImplemented(`${ignored} of ${device.type} devices${needs}`);
 }

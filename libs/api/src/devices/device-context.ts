@@ -2,7 +2,7 @@ import type { InstanceTypeName } from '../instances/instance.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { DeviceRules } from './device-config-keys.js';
 
-/** A network managed by us, as far as a network card's options depend on it. */
+/** The parts of a managed network that the validation of a NIC depends on. */
 export interface NetworkFacts {
   readonly name: string;
   readonly type: string;
@@ -14,25 +14,25 @@ export interface NetworkFacts {
 export interface DeviceContext {
   /** Empty for a profile, where kinds of every instance type are allowed and nothing has to be supported. */
   readonly instanceType: InstanceTypeName;
-  /** Project the networks are looked up in; for texts only. */
+  /** The project in which networks are looked up; for error messages only. */
   readonly project: string;
   /** Kinds this daemon can attach. Any other that belongs to an instance is Fault `not-implemented`. */
   readonly supported: ReadonlySet<string>;
-  /** Options this daemon would ignore, by kind: setting one is Fault `not-implemented`, so that nobody trusts in vain. */
+  /** Options that this daemon would ignore, by kind. Setting one is Fault `not-implemented`, so that nobody relies on it. */
   readonly unsupportedOptions?: Readonly<Partial<Record<string, readonly string[]>>>;
   /** Where device files of the host are; `/dev` by default. */
   readonly hostDevices?: string;
   readonly findNetwork: (name: string) => NetworkFacts | undefined;
-  /** What is wrong with a list of access lists; without it they are not looked at. */
+  /** Validates a list of ACL names. If undefined, ACLs are not checked. */
   readonly aclsError?: (list: string, network: NetworkFacts | undefined) => string | undefined;
   /** Whether a path of the host is a directory; without it paths are not looked at. */
   readonly isDirectory?: (path: string) => boolean;
   /**
-   * Devices that exist already, with those of profiles. They keep names that new ones cannot have, and what stays as it is is not
-   * judged by rules that came later: each can be mended by itself.
+   * The devices that exist already, with those of profiles. They may keep names that new devices cannot have. Rules that were added later
+   * skip unchanged devices, so each device can be corrected separately.
    */
   readonly existing?: Readonly<DevicesMap>;
-  /** Devices that this very instance or profile has in the database: the values of their options are not judged again. */
+  /** The devices that this instance or profile itself has in the database. Their option values are not validated again. */
   readonly stored?: Readonly<DevicesMap>;
   /**
    * The devices come from a backup or a different server, which may be older. They are not trusted, and are spared only the rules

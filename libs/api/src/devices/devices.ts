@@ -13,7 +13,7 @@ export interface NamedDevice {
 export const expandDevices = (profiles: readonly Readonly<DevicesMap>[], own: Readonly<DevicesMap>): DevicesMap =>
   Object.assign({}, ...profiles, own) as DevicesMap;
 
-/** Without options that are empty: the contract treats those as not set, and stores none. */
+/** Removes empty options. Incus treats them as unset, and does not store them. */
 export function withoutEmptyOptions(devices: Readonly<DevicesMap>): DevicesMap {
   return Object.fromEntries(
     Object.entries(devices).map(([name, config]) => [name, Object.fromEntries(Object.entries(config).filter(([, value]) => value !== ''))]),
@@ -31,10 +31,7 @@ export function rootDisk(devices: Readonly<DevicesMap>): NamedDevice {
   return { name: first[0], config: first[1] };
 }
 
-/**
- * Start order: network cards (nested ones after the others), disks by path with the root first, then the rest by type, descending;
- * equals by name.
- */
+/** Start order: NICs (nested ones last), disks by path with the root first, then the rest by type, descending. Ties are sorted by name. */
 export const inStartOrder = (devices: Readonly<DevicesMap>): NamedDevice[] =>
   Object.entries(devices)
     .map(([name, config]) => ({ name, config }))

@@ -2,7 +2,7 @@ import type { ConfigMap } from '../values/config-map.js';
 import { isFalse, parseInteger } from '../values/go-text.js';
 import { byteSizeError, parseByteSize } from '../values/units.js';
 
-/** What a disk may transfer in a second. Undefined: as much as the host can. */
+/** An I/O limit per second. Undefined: unlimited. */
 export interface DiskRates {
   readonly bytes?: number;
   readonly operations?: number;

@@ -20,7 +20,7 @@ export function checkNic(kind: NicKind, subject: Subject, context: DeviceContext
   }
 }
 
-/** Options a network card cannot have beside `network`, which decides them. */
+/** The options that a NIC cannot have together with `network`, because the network sets them. */
 const DECIDED_BY_NETWORK: Readonly<Partial<Record<NicKind, readonly string[]>>> = {
   'nic-bridged': ['nictype', 'parent', 'mtu'],
   'nic-macvlan': ['nictype', 'parent', 'mtu', 'vlan', 'gvrp', 'mode'],

@@ -16,7 +16,7 @@ export interface ProxyAddress {
   readonly ports: readonly number[];
 }
 
-/** The same with its ports as written, for all that need no single ports. */
+/** Like a proxy address, but with unexpanded port ranges, for callers that need no single ports. */
 export type ProxySide = Omit<ProxyAddress, 'ports'> & { readonly ports: readonly PortRange[] };
 
 /** What is wrong with the address of one side. */
@@ -59,7 +59,7 @@ function addPorts(range: string, ports: PortRange[]): string | undefined {
   return undefined;
 }
 
-/** Rules about more than one option of a proxy, whose addresses are known to be right by themselves. */
+/** Checks the rules that compare several options of a proxy. Each address is known to be valid. */
 export function proxyError(device: Readonly<ConfigMap>, instanceType: InstanceTypeName = ''): string | undefined {
   const [listen, connect] = [parseProxySide(device.listen ?? ''), parseProxySide(device.connect ?? '')];
   if (typeof listen === 'string' || typeof connect === 'string') return undefined;
@@ -76,7 +76,7 @@ export function proxyError(device: Readonly<ConfigMap>, instanceType: InstanceTy
     return 'Only proxy devices for non-abstract unix sockets can carry uid, gid, or mode properties';
   }
   if (isNat) return natError(device.bind ?? '', listen, connect);
-  // 6.0 takes these, and fails when the instance is started.
+  // Incus 6.0 accepts these, and fails when the instance starts.
   if (listen.protocol === 'udp' && connect.protocol !== 'udp') return 'Proxying from udp to non-udp protocol is not supported';
   const isPaired = portCount(connect.ports) <= 1 || portCount(connect.ports) === portCount(listen.ports);
   return isPaired ? undefined : 'Mismatch between listen port(s) and connect port(s) count';

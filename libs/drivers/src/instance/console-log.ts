@@ -1,10 +1,10 @@
 import { readFile, rm, truncate } from 'node:fs/promises';
 import { ifPresent } from '../host/if-present.js';
 
-/** Console output kept per instance, in bytes: a file of half of it and the one before, as LXC's file size limit `auto` has it. */
+/** Console output kept per instance, in bytes. As with LXC's size `auto`, it is a file of half this size and one rotated file. */
 export const CONSOLE_LOG_MAX = 128 * 1024;
 
-/** The end of what the console printed, over the rotation of its file. */
+/** The latest console output, from the rotated file and the current one. */
 export async function readConsoleLog(path: string): Promise<Buffer> {
   const [older, newer] = await Promise.all([`${path}.1`, path].map((file) => ifPresent(readFile(file))));
   const whole = Buffer.concat([older ?? Buffer.alloc(0), newer ?? Buffer.alloc(0)]);

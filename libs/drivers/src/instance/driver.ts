@@ -5,10 +5,10 @@ import type { ConsoleSession, ExecRequest, ExecSession } from './sessions.js';
 import type { InstanceSpec } from './spec/instance-spec.js';
 import type { StageListener } from './start-stages.js';
 
-/** Whether this member can run the driver, in words for an operator when it cannot. */
+/** Whether this member can run the driver. */
 export interface DriverProbe {
   readonly usable: boolean;
-  /** Why not; empty when usable. */
+  /** Why it is not usable, for an operator; empty when usable. */
   readonly reason: string;
   readonly version: string;
   /** `lxc_features` of the server's environment: name → whether present. */
@@ -21,27 +21,27 @@ export type InstanceRef = Pick<InstanceSpec, 'id' | 'key'>;
 export interface InstanceHandle {
   /** Init process of the instance as the host sees it. */
   readonly pid: number;
-  /** It was found again, and does not answer: it can only be killed until it does. */
+  /** The instance was recovered, but does not respond. Until it does, it can only be killed. */
   readonly isUnresponsive?: true;
-  /** It was found again, and has stopped with an error. */
+  /** The instance was recovered, and has halted with an error. */
   readonly isFailing?: true;
-  /** Of a virtual machine that has just started: the host cannot virtualize. */
+  /** A VM that has just started runs under software emulation, because the host has no KVM. */
   readonly isEmulated?: boolean;
   /** A VM that has just started with Secure Boot has no keys enrolled. */
   readonly lacksSecureBootKeys?: boolean;
 }
 
-/** `fenced`: its member had lost the cluster, and another one may run it by now. */
+/** `fenced`: the member lost its cluster, and a different member may run the instance now. */
 export type StopTarget = 'stop' | 'reboot' | 'fenced';
 
-/** What a driver tells the daemon without being asked. */
+/** The events that a driver reports to the daemon. */
 export interface DriverEvents {
   /**
    * The instance ended by itself or was stopped; its processes are gone, its host side not yet cleaned up.
    * `reboot`: it asked to be started again.
    */
   stopped(instance: InstanceRef, target: StopTarget): void;
-  /** A running instance does not respond or has stopped with an error, as when its storage is full or out of reach. Or it works again. */
+  /** A running instance hangs or has halted with an error, such as full or unreachable storage. False: it works again. */
   failing?(instance: InstanceRef, isFailing: boolean): void;
   /** The cause of a failure, also of one that the instance survives. Undefined: it is over. */
   problem?(instance: InstanceRef, problem: GuestProblem | undefined): void;
@@ -60,11 +60,11 @@ export interface DriverEvents {
  */
 export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   readonly type: Spec['type'];
-  /** Looks at the host again each time. */
+  /** Checks the host again at each call. */
   probe(): Promise<DriverProbe>;
   /** Starts receiving callbacks from the host. Called once, before anything else. */
   open(events: DriverEvents): Promise<void>;
-  /** Stops receiving callbacks. Instances go on running. */
+  /** Stops receiving callbacks. Instances keep running. */
   close(): Promise<void>;
   start(spec: Spec, signal: AbortSignal): Promise<InstanceHandle>;
   /** Finds an instance again after the daemon restarted. Undefined: it is not running. */
@@ -75,7 +75,7 @@ export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   kill(spec: Spec): Promise<void>;
   /** Host-side clean-up after `stopped`: run files, leftovers of mounts. Safe to repeat. */
   release(spec: InstanceRef): Promise<void>;
-  /** The instance was deleted: logs and everything else kept between runs goes. Safe to repeat. */
+  /** Removes logs and everything else that is kept between runs, when the instance is deleted. Safe to repeat. */
   forget(spec: InstanceRef): Promise<void>;
   freeze(spec: Spec): Promise<void>;
   unfreeze(spec: Spec): Promise<void>;

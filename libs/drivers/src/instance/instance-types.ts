@@ -7,7 +7,7 @@ export interface InstanceTypeFacts {
    * Otherwise it has a kernel and disks of its own, and the host owns everything outside of them.
    */
   readonly sharesKernel: boolean;
-  /** What its volume is to its users. */
+  /** The content type of its root volume. */
   readonly volumeContent: 'filesystem' | 'block';
 }
 

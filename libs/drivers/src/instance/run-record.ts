@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ProcessIdentity } from '../host/detached.js';
 
-/** The processes a running instance consists of: for a container as `incus-sidecar hook … start` recorded them. */
+/** The processes of a running instance. For a container, `incus-sidecar hook … start` records them. */
 export interface RunRecord {
   readonly init: ProcessIdentity;
   readonly monitor: ProcessIdentity;
@@ -25,8 +25,8 @@ export async function readRunRecord(runDir: string, key: string): Promise<RunRec
 }
 
 /**
- * For an instance that is one process: with this, `incus-sidecar fence` can end it as well. By this thread, so that there is next to no
- * time in which the process runs and nothing tells of it.
+ * Records an instance that is a single process, so that `incus-sidecar fence` can kill it. The write is synchronous, to keep the time short
+ * in which the process runs without a record.
  */
 export function writeRunRecord(runDir: string, key: string, { pid, startTicks }: ProcessIdentity): void {
   const path = join(runDir, key, 'init');

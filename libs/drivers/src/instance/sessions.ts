@@ -2,7 +2,7 @@ import type { Duplex, Readable, Writable } from 'node:stream';
 
 export interface ExecRequest {
   readonly command: readonly string[];
-  /** Everything the command gets, but for `container=lxc`, which containers add where it is not set. */
+  /** The whole environment of the command. Containers add `container=lxc` unless it is set. */
   readonly environment: Readonly<Record<string, string>>;
   readonly user: number;
   readonly group: number;
@@ -10,13 +10,13 @@ export interface ExecRequest {
   /** With a terminal: its size. Without: three separate streams. */
   readonly terminal: { readonly width: number; readonly height: number } | undefined;
   /**
-   * Files that a command without a terminal appends its output to, also what it leaves running; it then has no stdin, and the
-   * session's streams stay empty. Default: the session's streams.
+   * Files that a command without a terminal, and the processes that it leaves running, append their output to. The command then has no
+   * stdin, and the session's streams stay empty. Default: the session's streams.
    */
   readonly output?: { readonly stdout: string; readonly stderr: string };
 }
 
-/** A command running inside an instance. Its streams end with it, complete, even if processes that it left running hold them. */
+/** A command running inside an instance. Its streams deliver all its output and end when it exits, even if its children keep them open. */
 export interface ExecSession {
   /** Terminal input, or stdin. Ending it closes the command's stdin. */
   readonly stdin: Writable;

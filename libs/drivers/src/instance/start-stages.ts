@@ -1,4 +1,4 @@
-/** Moments of the start of a virtual machine: QEMU is about to start; it is there; the guest is about to run; it runs. */
+/** The stages of a VM's start: before QEMU starts, after QEMU has started, before the guest runs, and after the guest has begun to run. */
 export type StartStage = 'config' | 'early' | 'pre-start' | 'post-start';
 
 /** As in QEMU's configuration files. */
@@ -15,15 +15,15 @@ export interface QemuCommand {
   readonly sections: readonly ConfigSection[];
 }
 
-/** What an operator's own program sees of a machine that starts. */
+/** What the operator's scriptlet sees of a starting VM. */
 export interface StartingVm {
-  /** Another one counts at stage `config` only. */
+  /** The scriptlet may replace it, but only at stage `config`. */
   command: QemuCommand;
-  /** Runs a command of QEMU's monitor. @throws Fault, also at stage `config`, where there is none yet */
+  /** Runs a QMP command. @throws Fault, also at stage `config`, when QEMU does not run yet */
   run(command: string, args: Readonly<Record<string, unknown>>): Promise<unknown>;
 }
 
-/** What starts. */
+/** The instance that starts. */
 export interface StartingInstance {
   readonly id: number;
   readonly config: Readonly<Record<string, string>>;

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 
-/** A client of 7.0 makes `storage volume attach POOL VOLUME INSTANCE /data` such a device. */
+/** `storage volume attach POOL VOLUME INSTANCE /data` of a 7.0 client creates this device. */
 const PATH_AS_NAME = { '/data': { type: 'disk', pool: 'pool', source: 'data' } };
 const NO_PATH = { data: { type: 'disk', pool: 'pool', source: 'data' } };
 const GOOD = { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } };
@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-/** What is wrong, whether the request or its operation says so. */
+/** The error of a request or of its operation; empty on success. */
 async function result(answered: Promise<Answer>): Promise<string> {
   const answer = await answered;
   return answer.status === 202 ? slice.outcome(answer) : answer.error;
@@ -37,14 +37,14 @@ const WAYS: Readonly<Record<string, (devices: object) => Promise<Answer>>> = {
   'a move': (devices) => slice.ask('POST', '/1.0/instances/c1', { name: 'c1', migration: true, pool: 'other', Devices: devices }),
 };
 
-test.each(Object.keys(WAYS))('%s takes no path for a name, and no volume without a path', async (way) => {
+test.each(Object.keys(WAYS))('%s is refused with a path as a device name, or with a volume that has no path', async (way) => {
   expect(await result(WAYS[way]!(PATH_AS_NAME))).toContain(SLASH);
   expect(await result(WAYS[way]!(NO_PATH))).toContain(PATH);
   expect(await slice.ok('GET', '/1.0/instances')).toEqual(['/1.0/instances/c1']);
   expect(((await slice.ok('GET', '/1.0/instances/c1')) as Instance).devices).toEqual({});
 });
 
-test('profiles take no path for a name; whether a path is needed depends on who uses them', async () => {
+test('a profile refuses a path as a device name, and needs a volume path only if a container uses it', async () => {
   expect(await result(slice.ask('POST', '/1.0/profiles', { name: 'new', devices: PATH_AS_NAME }))).toContain(SLASH);
   expect(await result(slice.ask('PATCH', '/1.0/profiles/data', { devices: PATH_AS_NAME }))).toContain(SLASH);
   // A virtual machine would get it as a disk.
@@ -56,7 +56,7 @@ test('profiles take no path for a name; whether a path is needed depends on who 
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', { profiles: ['default'] }))).toBe('');
 });
 
-test('a name with a slash from before stays usable, wherever its instance goes', async () => {
+test('a stored device name with a slash stays usable when its instance is copied or moved', async () => {
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', { devices: GOOD }))).toBe('');
   await slice.store.transaction(async (tx) => tx.run(`UPDATE instances_devices SET name = 'old/data' WHERE name = 'data'`));
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', { config: { 'user.a': 'b' } }))).toBe('');
@@ -66,7 +66,7 @@ test('a name with a slash from before stays usable, wherever its instance goes',
   expect(await result(slice.ask('PATCH', '/1.0/instances/c1', { devices: PATH_AS_NAME }))).toContain(SLASH);
 });
 
-test('volumes that were attached without a path before do not cover the root, and are mended one by one', async () => {
+test('stored volumes without a path are not mounted over the root, and can be corrected one at a time', async () => {
   await slice.store.transaction(async (tx) => tx.run(`DELETE FROM instances_devices_config WHERE key = 'path' AND value = '/data'`));
   const path = { devices: { 'old/data': GOOD.data } };
   await slice.ok('PUT', '/1.0/profiles/data', { devices: NO_PATH });

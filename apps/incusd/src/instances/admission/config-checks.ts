@@ -26,19 +26,19 @@ import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 
-/** Instance keys that would be ignored. They promise protection or a right. */
+/** Instance keys that would have no effect. They are refused, because they promise a protection or a permission. */
 const UNSUPPORTED_KEYS: readonly RegExp[] = [/^nvidia\./, /^security\.sev/, /^migration\.incremental\./];
-/** What some of them are for. */
+/** The hardware that some of these keys need, for the error message. */
 const HARDWARE_OF_KEYS: readonly (readonly [pattern: RegExp, needed: string])[] = [
   [/^nvidia\./, 'an NVIDIA card and its container toolkit'],
   [/^security\.sev/, 'an AMD processor with SEV'],
 ];
-/** They work for virtual machines. */
+/** Keys that work for VMs only. */
 export const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful$/];
-/** Values of those keys that change nothing. */
+/** Values that leave an unsupported key switched off. */
 const HARMLESS = new Set(['', 'false', '0', 'no', 'off', 'auto']);
 
-/** Values that work for virtual machines only, of keys that containers have as well. */
+/** Values that work for VMs only, of keys that containers have as well. */
 export const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
   'cluster.evacuate': ['live-migrate', 'stateful-stop'],
 };
@@ -48,7 +48,7 @@ interface Parts {
   readonly devices: DevicesMap;
 }
 
-/** What an instance says itself, and with its profiles. */
+/** The configuration of an instance, without and with its profiles. */
 interface Layers {
   readonly name: string;
   readonly own: Parts;
@@ -57,13 +57,13 @@ interface Layers {
 
 /** Values that an earlier version may have accepted, and that the stricter rules of this one must not block. */
 export interface Known {
-  /** Stored values, of the object itself or of its source. They are not judged again. */
+  /** Stored values of the object or of its source. They are not validated again. */
   readonly config?: ConfigMap;
-  /** Devices of the object itself or of its source: they keep their names, their number and their harmless mistakes. */
+  /** Devices of the object or of its source. They may keep their names, their number and mistakes without security effect. */
   readonly devices?: DevicesMap;
-  /** Devices that the object has now. Their options are not judged again, and their external routes are their own. */
+  /** The devices that the object has now. Their options are not validated again, and their external routes do not count as taken. */
   readonly held?: DevicesMap;
-  /** No device changes. */
+  /** The devices are unchanged, so they are not validated. */
   readonly hasSameDevices?: boolean;
   /**
    * It comes from a backup, a pool or a different server, and is not trusted. Only rules without security effect are skipped:
@@ -83,7 +83,7 @@ export class ConfigChecks {
     @PeersOf private readonly peers: Peers,
   ) {}
 
-  /** Whether this member can have instances of a type at all. @throws Fault `invalid` */
+  /** Checks that this member can run instances of a type. @throws Fault `invalid` */
   runnable(type: InstanceType): Promise<void> {
     return this.driverFacts.requireType(type);
   }
@@ -104,7 +104,7 @@ export class ConfigChecks {
     this.devices(type, given, project, known);
   }
 
-  /** As {@link instance}, saying which of the two is invalid, as Incus does for an edit. @throws Fault */
+  /** Like {@link instance}, but the error begins with "Invalid config" or "Invalid devices", as in Incus for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
     withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
     withErrorPrefix('Invalid devices', () => this.devices(type, given, project, known));
@@ -123,7 +123,7 @@ export class ConfigChecks {
     return requireKnownToMembers(this.peers, config, parts.config, { before: devices, after: parts.devices });
   }
 
-  /** What takes time: long documents, what only a driver can judge, with a program, and what other members know. @throws Fault `invalid` */
+  /** The slow checks: keys that other members must know, long YAML documents, and raw keys that need a program. @throws Fault `invalid` */
   async raw(parts: Parts, known: Pick<Known, 'config' | 'devices' | 'isArriving'> = {}): Promise<void> {
     await this.knownToMembers(parts, known);
     const config = changedValues(parts.config, known.config);
@@ -155,7 +155,7 @@ export class ConfigChecks {
     };
   }
 
-  /** Access lists are those of the project whose networks the instance's project uses. */
+  /** ACLs belong to the project whose networks the instance's project uses. */
   private aclsError(project: string, list: string, type?: string): string | undefined {
     try {
       this.store.readNow((view) => namedAcls(view, effectiveProject(view, project, 'networks'), list, type));
@@ -165,7 +165,7 @@ export class ConfigChecks {
     }
   }
 
-  /** Of the project whose networks are used, else of the default project, where bridges are. */
+  /** Looks in the networks that the project uses, then in the default project, which has the bridges. */
   private network(project: string, name: string): NetworkFacts | undefined {
     const row = this.store.readNow((view) =>
       view.get<{ name: string; type: number; state: number; config: string }>(
@@ -190,7 +190,7 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   if (isArriving !== true) requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
 }
 
-/** @param type Default: of any. */
+/** @param type Undefined for a profile. */
 function refuseUnsupported(config: ConfigMap, type?: InstanceType): void {
   const unsupported = [...UNSUPPORTED_KEYS, ...(type === 'container' ? UNSUPPORTED_KEYS_OF_CONTAINERS : [])];
   for (const [key, value] of Object.entries(config)) {
@@ -206,10 +206,10 @@ function needs(key: string): string {
   return needed === undefined ? '' : `, which needs ${needed}`;
 }
 
-/** Keys that can be set, so that a configuration can be prepared, but with which nothing can be started yet. */
+/** Keys that can be set to prepare a configuration, but that make the start fail with 501. */
 const UNSUPPORTED_IN_A_RUN: readonly RegExp[] = [/^security\.syscalls\.intercept\./];
 
-/** Whether a key that exists does something. */
+/** Whether a known key has an effect. */
 export const isSupportedKey = (key: string): boolean =>
   ![...UNSUPPORTED_KEYS, ...UNSUPPORTED_IN_A_RUN].some((pattern) => pattern.test(key));
 
@@ -221,5 +221,5 @@ export function refuseUnsupportedRun(config: ConfigMap): void {
   }
 }
 
-/** Long ones are the business of {@link ConfigChecks.raw}. */
+/** Long documents are parsed by {@link ConfigChecks.raw}, outside the main thread. */
 const yamlError = (text: string): string | undefined => (text.length > SHORT_DOCUMENT_MAX ? undefined : READERS.yamlError(text));

@@ -1,4 +1,4 @@
-/** Volatile keys are the daemon's own notes, and it acts on them. In a restricted project clients do not get to choose them. */
+/** The daemon keeps its own state in volatile keys and acts on them. In a restricted project, clients may not set them. */
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -8,17 +8,17 @@ import type { ProjectRecord } from '@incus/db/repositories/projects.repository.j
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 
-/** They identify an instance to its guest, and give it nothing else. */
+/** These keys only identify an instance to its guest. They grant no access. */
 const IDENTITY = /^volatile\.(uuid|uuid\.generation|cloud-init\.instance-id|[^.]+\.(name|bus))$/;
 
 function forbidden(project: ProjectRecord, type: InstanceType, trusted: ConfigMap, config: ConfigMap): string[] {
   const groups = allowedGroups(project.config);
-  // Placement in a group is noted in this key: a client that may use the group may have it written.
+  // This key records placement in a cluster group. A client that may use the group may set it.
   const isAllowedGroup = groups === undefined || groups.includes(config[GROUP_KEY] ?? '');
   return forbiddenVolatile(project.config, type, trusted, config).filter((key) => key !== GROUP_KEY || !isAllowedGroup);
 }
 
-/** @param trusted What the daemon wrote. @throws Fault `invalid` for a key that the client sets or changes */
+/** @param trusted The keys that the daemon wrote. @throws Fault `invalid` for a key that the client sets or changes */
 export function refuseVolatile(project: ProjectRecord, { type, name, config }: JudgedInstance, trusted: ConfigMap): void {
   const [key] = forbidden(project, type, trusted, config);
   if (key === undefined) return;
@@ -27,8 +27,8 @@ export function refuseVolatile(project: ProjectRecord, { type, name, config }: J
 }
 
 /**
- * Configuration out of a backup, a migration or a snapshot, any of which a client may have made up.
- * @param present That of the instance which gets it; its values take the place of the forbidden ones.
+ * Removes forbidden volatile keys from the configuration of a backup, a migration or a snapshot, which a client may have forged.
+ * @param present The configuration of the target instance. Its values replace the forbidden ones.
  */
 export function withTrustedVolatile(project: ProjectRecord, type: InstanceType, config: ConfigMap, present: ConfigMap = {}): ConfigMap {
   const replaced = new Set(forbidden(project, type, present, config).filter((key) => !IDENTITY.test(key)));

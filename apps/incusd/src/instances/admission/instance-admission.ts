@@ -13,11 +13,11 @@ import { refuseVolatile } from './guarded-volatile.js';
 
 /** Where the configuration of an instance comes from. */
 export interface Origin {
-  /** The instance so far; undefined for a new one. */
+  /** The instance before the change; undefined for a new one. */
   readonly before?: InstanceRecord;
   /** Values that are stored already, and are not validated again. Default: those of `before`. */
   readonly stored?: ConfigMap;
-  /** Devices that it, or its source, has already. Default: those of `before`. */
+  /** The devices that the instance or its source has already. Default: those of `before`. */
   readonly knownDevices?: DevicesMap;
   /** It comes from a backup, a pool or a different server: see `Known.isArriving`. */
   readonly isArriving?: boolean;
@@ -25,21 +25,20 @@ export interface Origin {
   readonly trusted?: ConfigMap;
   /** How many snapshots arrive with it. */
   readonly snapshots?: number;
-  /** It is on another member, or will be: the paths of this host say nothing about it. */
+  /** The instance is, or will be, on a different member, so the paths of this host are not checked. */
   readonly isElsewhere?: boolean;
   /** Errors say whether the configuration or a device is invalid, as those of Incus do for an edit. */
   readonly isEdit?: boolean;
   /**
-   * Set when one transaction writes several instances, as for a profile or a recovery; it lists those that get a fixed address.
-   * Limits and volumes depend on all of them together, so that transaction alone judges those.
+   * Set when one transaction writes several instances, as for a profile or a recovery. It lists those that get a static address.
+   * Limits and volumes depend on all of them together, so only that transaction checks them.
    */
   readonly together?: readonly InstanceRecord[];
 }
 
 /**
- * Judges an instance as it is about to be, with its profiles. Every way in calls this before it does anything: create, change,
- * profile change, copy, move, import, restore, rebuild, recover and incoming migration. What depends on other rows is judged again
- * by the transaction that writes the instance.
+ * Checks an instance as it is about to be, with its profiles. Create, update, profile change, copy, move, import, restore, rebuild, recover
+ * and incoming migration all call this first. The transaction that writes the instance repeats the checks that depend on other rows.
  *
  * @throws Fault
  */

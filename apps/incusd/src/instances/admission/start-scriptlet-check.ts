@@ -7,7 +7,7 @@ export const KEY = 'raw.qemu.scriptlet';
 export const FUNCTION = 'qemu_hook';
 const PARAMETERS = ['instance', 'stage'];
 
-/** Functions of their own for commands of QEMU's monitor. */
+/** QMP commands that have a scriptlet function of their own, by the name of that function. */
 export const COMMANDS: ReadonlyMap<string, string> = new Map(
   ['blockdev-add', 'blockdev-del', 'chardev-add', 'chardev-change', 'chardev-remove', 'device_add', 'device_del', 'netdev_add']
     .concat(['netdev_del', 'object-add', 'object-del', 'qom-get', 'qom-list', 'qom-set'])
@@ -18,7 +18,7 @@ const QUESTIONS = ['get_qemu_cmdline', 'get_qemu_conf'];
 export const LOGS = ['log_info', 'log_warn', 'log_error'];
 export const FUNCTIONS = [...LOGS, ...QUESTIONS, ...CHANGES, 'run_qmp', 'run_command', ...COMMANDS.keys()];
 
-/** @throws Fault `invalid` with what is wrong with the scriptlet of a configuration */
+/** @throws Fault `invalid` if `raw.qemu.scriptlet` does not compile or lacks its hook function */
 export function checkStartScriptlet(config: ConfigMap): void {
   const source = config[KEY] ?? '';
   if (source === '') return;

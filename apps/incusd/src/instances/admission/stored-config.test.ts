@@ -7,7 +7,7 @@ import { SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { type Project, World } from '../../../../../test/fixtures/admission/world.js';
 import { DescriptionKeeper } from '../backups/description-keeper.js';
 
-/** Values that an earlier version stored and this one would refuse, against every way that their object can take. */
+/** Values that an earlier version stored and this version would refuse must not block any operation on their object. */
 
 let world: World;
 beforeAll(async () => {
@@ -42,7 +42,7 @@ async function recover({ name }: Project): Promise<string> {
   return (await world.slice.ask('POST', '/internal/recover/import', { pools: [{ name: 'pool' }, { name: 'other' }] })).error;
 }
 
-test.each(Object.entries(STORED))('%s blocks no way of its instance', async (_what, { config = {}, option = {}, refusal }) => {
+test.each(Object.entries(STORED))('%s blocks no operation on its instance', async (_what, { config = {}, option = {}, refusal }) => {
   const [home, away] = [await world.project(), await world.project()];
   const post = (name: string, parts: object): Promise<string> =>
     home.attempt('POST', 'instances', { name, source: { type: 'none' }, ...parts });

@@ -4,16 +4,16 @@ import { Fault, notImplemented } from '@incus/base/fault.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 
-/** What a snapshot from a backup or from another server becomes part of. */
+/** The instance that receives a snapshot from a backup or from a different server. */
 export interface Destination {
   readonly type: InstanceType;
   readonly projectConfig: ConfigMap;
 }
 
 /**
- * Whether the memory in such a snapshot can be restored. Not in restricted projects: saved memory decides the size of its machine,
- * whatever the limits are.
- * @throws Fault `not-implemented` for the memory of a container
+ * Whether the saved state of such a snapshot can be restored. Restricted projects refuse it, because saved state sets the size of the VM
+ * regardless of limits.
+ * @throws Fault `not-implemented` for the saved state of a container
  */
 export function staysStateful({ stateful }: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
   if (stateful && INSTANCE_TYPES[type].sharesKernel) throw notImplemented('stateful snapshots (CRIU)');

@@ -2,7 +2,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import type { Caller } from '../../access/caller.js';
 import { port } from '../../port.js';
 
-/** Removes an ephemeral instance that has stopped. Apart from the power service because removal needs nothing of it. */
+/** Deletes an ephemeral instance that has stopped. It is a port because `lifecycle/` is below `update/`, which implements it. */
 export interface EphemeralRemover {
   removeAfterStop(caller: Caller | undefined, instance: InstanceRecord): Promise<void>;
 }

@@ -8,7 +8,7 @@ const DRIVE = { type: 'disk', source: 'cloud-init:config' };
 const applied = (properties: ConfigMap, config: ConfigMap = {}, profile: { config?: ConfigMap; devices?: DevicesMap } = {}) =>
   withImageDefaults({ config, devices: {} }, [{ config: {}, devices: {}, ...profile }], { type: 'virtual-machine', properties });
 
-test('defaults lose against the instance and its profiles, and other keys are not taken from an image', () => {
+test('the instance and its profiles override image defaults, and an image cannot set other keys', () => {
   const properties = { 'defaults.limits.cpu': '4', 'defaults.limits.memory': '4GiB', 'defaults.raw.qemu': '-S' };
   expect(applied(properties).config).toEqual({ 'limits.cpu': '4', 'limits.memory': '4GiB' });
   expect(applied(properties, { 'limits.cpu': '1' }, { config: { 'limits.memory': '1GiB' } }).config).toEqual({ 'limits.cpu': '1' });

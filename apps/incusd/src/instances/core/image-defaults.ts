@@ -8,11 +8,11 @@ interface Configured {
   readonly devices: DevicesMap;
 }
 
-/** Images come from strangers: the properties `defaults.KEY` count for these keys only. */
+/** Images are not trusted, so their `defaults.KEY` properties apply to these keys only. */
 const KEYS = ['limits.cpu', 'limits.memory', 'security.csm', 'security.secureboot'] as const;
 const DRIVE = 'cloud-init';
 
-/** The configuration of a VM with what its image suggests, wherever neither the VM nor a profile says anything. */
+/** Adds the defaults of its image to a VM's configuration, for the keys that neither the VM nor a profile sets. */
 export function withImageDefaults<T extends Configured>(
   own: T,
   profiles: readonly Configured[],
@@ -36,7 +36,7 @@ export function withImageDefaults<T extends Configured>(
   };
 }
 
-/** The properties of an image that is published from a VM: the defaults of its former image give way to what the VM has now. */
+/** The properties of an image that is published from a VM. The VM's present settings replace the defaults of its old image. */
 export function withOwnDefaults(properties: ConfigMap, config: ConfigMap): ConfigMap {
   if (!KEYS.some((key) => `defaults.${key}` in properties)) return properties;
   const kept = Object.entries(properties).filter(([name]) => !KEYS.some((key) => name === `defaults.${key}`));

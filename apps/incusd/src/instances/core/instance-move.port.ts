@@ -3,14 +3,14 @@ import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { port } from '../../port.js';
 
-/** Takes instances to other members of the cluster. Called on the member that has the instance. */
+/** Moves instances to other members of the cluster. Call it on the member that has the instance. */
 export interface InstanceMover {
   /**
-   * Moves a stopped instance of this member, with its snapshots, to another one; or one that runs and goes on there, with
-   * `isLive`. When it resolves the row says that it is there, and nothing of it is left here; when it rejects the instance is here as it was. On a pool that both
-   * members reach only the row changes hands.
+   * Moves an instance of this member and its snapshots to a different member. It must be stopped, unless `isLive` asks for a live
+   * migration. On success, the row names the target and nothing is left here. On failure, the instance is unchanged. On shared storage,
+   * only the row changes.
    *
-   * @throws Fault `invalid` when it runs, `unavailable` when the other member cannot be reached
+   * @throws Fault `invalid` when it runs, `unavailable` when the target cannot be reached
    */
   moveAway(
     caller: Caller | undefined,

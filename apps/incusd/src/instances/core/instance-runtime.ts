@@ -10,16 +10,16 @@ import { NbdLock } from '../../volumes/nbd-lock.js';
 interface Running {
   readonly handle: InstanceHandle;
   readonly startedAtMs: number;
-  /** What the driver was last told it is; unknown for one found again until its first live change. */
+  /** The spec that the driver last applied. Undefined after a restart of the daemon, until the first live update. */
   applied: InstanceSpec | undefined;
   frozen: boolean;
-  /** It hangs, or its virtual machine has stopped with an error. */
+  /** The instance hangs, or its VM has stopped with an error. */
   failing: boolean;
-  /** Guest said `ready` over the guest API. */
+  /** The guest has reported `ready` over the guest API. */
   ready: boolean;
 }
 
-/** What is being done to an instance right now. */
+/** The operation that holds the turn of an instance. */
 export type Activity =
   | 'start'
   | 'stop'
@@ -32,14 +32,14 @@ export type Activity =
   | 'restore'
   | 'move'
   | 'export'
-  /** Its `backup.yaml` is written, in the background. */
+  /** The daemon writes `backup.yaml` in the background. */
   | 'describe';
 
-/** Most things done to an instance take less; stopping and moving it may take minutes. */
+/** Most operations on an instance are shorter than this. A stop or a move may take minutes. */
 const PATIENCE_MS = 5_000;
 
 /**
- * What runs on this member, in memory: found again from the drivers at every start of the daemon.
+ * The in-memory state of the instances on this member. Each start of the daemon rebuilds it from the drivers.
  *
  * 1. At most one activity changes an instance at a time; the next waits its turn.
  * 2. An instance is in `running` from a successful start until its driver reports it stopped.
@@ -51,16 +51,16 @@ export class InstanceRuntime {
   private readonly activities = new Map<number, Activity>();
   private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();
-  /** Instances that another member has now. Who waited for its turn is told. */
+  /** Instances that have moved to a different member. Requests that were waiting for their turn fail. */
   private readonly departed = new Set<number>();
-  /** Instances that the member's fence ended. */
+  /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
   /**
-   * Another one whenever others may have taken instances from this member. A start that began before that knows the former
-   * one, and is refused however late it comes.
+   * Changes whenever other members may have taken over instances of this member. A start that began under an older epoch is refused,
+   * however late it reaches the driver.
    */
   leaseEpoch = '0';
-  /** Waits until a member that has just come back may again run instances that others may start. Does not refuse anything. */
+  /** Waits until a member that has just rejoined has renewed its lease for instances on shared storage. It never rejects. */
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
   private readonly listeners = new Set<(id: number) => void>();
 
@@ -87,7 +87,7 @@ export class InstanceRuntime {
     for (const listener of this.listeners) listener(id);
   }
 
-  /** Runs `work` when everything asked of this instance before is done. */
+  /** Runs `work` after all earlier work on this instance. */
   async exclusive<T>(id: number, activity: Activity, work: () => Promise<T>): Promise<T> {
     const before = this.turns.get(id) ?? Promise.resolve();
     const turn = before.then(async () => {
@@ -109,9 +109,9 @@ export class InstanceRuntime {
   }
 
   /**
-   * As {@link exclusive}, for those who cannot wait as long as it takes.
+   * Like {@link exclusive}, with a limit on the wait.
    *
-   * @throws Fault `internal` in the contract's words when the turn does not come within `patienceMs`; `work` never runs then.
+   * @throws Fault `internal` with the message of Incus if the turn does not come within `patienceMs`; `work` never runs then.
    */
   async exclusiveSoon<T>(id: number, activity: Activity, work: () => Promise<T>, patienceMs = PATIENCE_MS): Promise<T> {
     let begun = false;
@@ -151,22 +151,22 @@ export class InstanceRuntime {
     await this.nbdLocks.get(id)?.lock.requireReleased();
   }
 
-  /** Whether something is being done to the instance, or waits for its turn. */
+  /** Whether an activity on the instance is running or waiting. */
   isBusy(id: number): boolean {
     return this.turns.has(id);
   }
 
-  /** Resolves when everything asked of the instance so far is done, whatever came of it. */
+  /** Resolves when all work queued so far for the instance has succeeded or failed. */
   async untilFree(id: number): Promise<void> {
     await this.turns.get(id);
   }
 
-  /** The instance is another member's from now on. Called within its turn. */
+  /** Records that the instance has moved to a different member. Called within its turn. */
   depart(id: number): void {
     this.departed.add(id);
   }
 
-  /** It comes from another member. */
+  /** Records that the instance arrives from a different member. */
   arrive(id: number): void {
     this.departed.delete(id);
   }
@@ -175,7 +175,7 @@ export class InstanceRuntime {
     this.fenced.add(id);
   }
 
-  /** Those that ended because this member had lost its cluster: asked for once. */
+  /** The instances that were fenced because this member lost its cluster. Each is returned only once. */
   takeFenced(): readonly number[] {
     const ids = [...this.fenced];
     this.fenced.clear();
@@ -186,7 +186,7 @@ export class InstanceRuntime {
     return this.activities.get(id);
   }
 
-  /** @param applied Undefined for an instance that was found again. */
+  /** @param applied Undefined for an instance that an earlier daemon started. */
   started(id: number, handle: InstanceHandle, startedAtMs: number, applied: InstanceSpec | undefined): void {
     this.running.set(id, {
       handle,
@@ -199,7 +199,7 @@ export class InstanceRuntime {
     this.tellChange(id);
   }
 
-  /** What a running instance is like, which may lag behind its configuration. */
+  /** The spec that a running instance has, which may lag behind its configuration. */
   applied(id: number): InstanceSpec | undefined {
     return this.running.get(id)?.applied;
   }
@@ -223,13 +223,13 @@ export class InstanceRuntime {
     return this.running.get(id)?.failing ?? false;
   }
 
-  /** As the guest says it, or somebody on its behalf. */
+  /** Records the ready state that the guest, or a client on its behalf, has reported. */
   setReady(id: number, ready: boolean): void {
     const running = this.running.get(id);
     if (running !== undefined) running.ready = ready;
   }
 
-  /** Called when the driver reported the end; wakes whoever waits for it. */
+  /** Called when the driver reports that the instance has stopped. Wakes the callers that wait for it. */
   stopped(id: number): void {
     this.running.delete(id);
     const waiting = this.waiting.get(id) ?? [];
@@ -256,7 +256,7 @@ export class InstanceRuntime {
     return this.running.get(id)?.handle;
   }
 
-  /** @throws Fault `invalid` with the contract's words. */
+  /** @throws Fault `invalid` with the message of Incus */
   requireHandle(id: number): InstanceHandle {
     const handle = this.handle(id);
     if (handle === undefined) throw new Fault('invalid', 'Instance is not running');
@@ -285,7 +285,7 @@ export class InstanceRuntime {
     return this.running.get(id)?.startedAtMs;
   }
 
-  /** The database was exchanged for another: its instances have other keys, and what runs is to be found again. */
+  /** Call after the database was replaced: instances have different IDs now, so the running ones must be recovered again. */
   forgetAll(): void {
     const ids = this.runningIds();
     this.running.clear();

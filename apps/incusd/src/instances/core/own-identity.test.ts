@@ -5,7 +5,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 
-/** However an instance is copied, the copy has an id and MAC addresses of its own and can run beside its source. */
+/** Every kind of copy gets its own UUID and MAC addresses, so it can run beside its source. */
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -38,7 +38,7 @@ async function runsBesideSource(name: string): Promise<void> {
   await state(name, 'stop');
 }
 
-test('a refreshed copy stays itself, whatever the client sends of the source', async () => {
+test('a refreshed copy keeps its identity, even if the client sends that of the source', async () => {
   const before = await identity('copy');
   const source = await get('source');
   expect(source.config['volatile.eth0.host_name']).toBeDefined();
@@ -50,13 +50,13 @@ test('a refreshed copy stays itself, whatever the client sends of the source', a
   await runsBesideSource('copy');
 });
 
-test('a refresh that makes the copy gives it an identity of its own', async () => {
+test('a refresh that creates the copy gives it a new identity', async () => {
   const { config } = await get('source');
   await done(slice.ask('POST', '/1.0/instances', { name: 'new', config, source: { type: 'copy', source: 'source', refresh: true } }));
   await runsBesideSource('new');
 });
 
-test('a copy that goes back to a snapshot of its source does not become the source', async () => {
+test('a copy keeps its identity when it is restored to a snapshot taken of its source', async () => {
   const before = await identity('copy');
   const snapshot = (await slice.ok('GET', '/1.0/instances/copy/snapshots/s')) as InstanceSnapshot;
   expect(KEYS.map((key) => snapshot.config[key])).toEqual(before);
@@ -65,7 +65,7 @@ test('a copy that goes back to a snapshot of its source does not become the sour
   await runsBesideSource('copy');
 });
 
-test('an instance keeps its identity when it is restored, and when it comes out of a backup that it does not exist beside', async () => {
+test('an instance keeps its identity when it is restored, or imported from a backup while the original does not exist', async () => {
   const before = await identity('source');
   await done(slice.ask('PUT', '/1.0/instances/source', { restore: 's' }));
   expect(await identity('source')).toEqual(before);

@@ -7,18 +7,18 @@ import type { View } from '@incus/db/store/store.js';
 const IDENTITY = /^volatile\.(uuid|uuid\.generation|cloud-init\.instance-id|[^.]+\.(hwaddr|host_name))$/;
 
 /**
- * Configuration from elsewhere (a copy's source, a backup, a client that sends what it read of another instance) without the
- * identity of an instance that exists: two of one MAC address or id would get in each other's way.
+ * Removes the identity of an existing instance from a foreign configuration: that of a copy's source, of a backup, or one that a client
+ * read from a different instance. Two instances with one MAC address or UUID would conflict.
  *
- * @param own What it is for; nothing for an instance that is being made, which gets what is missing then.
+ * @param own The instance that gets the configuration. Undefined for a new instance, whose missing keys are generated later.
  */
 export function withOwnIdentity(view: View, given: ConfigMap, own?: Pick<InstanceRecord, 'id' | 'config'>): ConfigMap {
   return withIdentity(given, own?.config ?? {}, (key, value) => isHeldByAnother(view, key, value, own?.id));
 }
 
 /**
- * A snapshot's configuration, as a snapshot of the instance that it now belongs to: when it is restored, the instance is not to
- * become the one that the snapshot was taken of.
+ * Adapts a snapshot's configuration to the instance that owns it now, so that a restore does not bring back the identity of the original
+ * instance.
  */
 export function adoptedConfig(snapshot: ConfigMap, owner: ConfigMap): ConfigMap {
   return snapshot['volatile.uuid'] === owner['volatile.uuid'] ? snapshot : withIdentity(snapshot, owner, () => true);

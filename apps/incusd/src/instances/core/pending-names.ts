@@ -5,14 +5,14 @@ import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { randomName } from './random-name.js';
 
-/** Names of instances that are being created right now, by whatever means: a second request for one is refused at once. */
+/** The names of instances that are being created. A second request for such a name is refused at once. */
 @Injectable()
 export class PendingNames {
   private readonly pending = new Set<string>();
 
   constructor(@StoreOf private readonly store: Store) {}
 
-  /** @returns What gives the name up again, once the instance exists or has failed to. @throws Fault `conflict` */
+  /** @returns A function that releases the name. Call it when the creation has succeeded or failed. @throws Fault `conflict` */
   reserve(project: string, name: string): () => void {
     const reserved = `${project}/${name}`;
     if (this.pending.has(reserved)) throw conflict(`Instance "${name}" already exists`);
@@ -20,7 +20,7 @@ export class PendingNames {
     return () => void this.pending.delete(reserved);
   }
 
-  /** A random name that nobody has. */
+  /** A random name that no instance has. */
   free(project: string): string {
     for (;;) {
       const name = randomName();

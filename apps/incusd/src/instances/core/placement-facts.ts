@@ -14,10 +14,10 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 
-/** The group that somebody placed an instance in: it stays in there when it moves by itself. */
+/** The cluster group that a client placed an instance in. Automatic moves keep the instance in that group. */
 export const GROUP_KEY = 'volatile.cluster.group';
 
-/** What the placement planner is told: members as they are, and what an instance needs of one. */
+/** Collects the input of the placement planner: the state of the members, and the requirements of an instance. */
 @Injectable()
 export class PlacementFacts {
   constructor(
@@ -48,7 +48,7 @@ export class PlacementFacts {
     }));
   }
 
-  /** Pools and networks that nobody has are left out: whoever creates the instance tells of them in better words. */
+  /** Pools and networks that exist on no member are left out: the creation reports them with a better message. */
   wish(
     view: View,
     project: string,

@@ -9,5 +9,5 @@ const NOUNS =
     ' ',
   );
 
-/** A name for an instance whose creator did not care: `brisk-otter`. */
+/** A name such as `brisk-otter`, for an instance that is created without one. */
 export const randomName = (): string => `${ADJECTIVES[randomInt(ADJECTIVES.length)]}-${NOUNS[randomInt(NOUNS.length)]}`;

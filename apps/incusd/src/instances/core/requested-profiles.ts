@@ -4,9 +4,9 @@ import { getProfileDefinition, type ProfileDefinition, profileExists } from '@in
 import type { View } from '@incus/db/store/store.js';
 
 /**
- * The profiles somebody wants for an instance.
+ * Loads the profiles that a request names for an instance.
  *
- * @throws Fault `not-found`, or `invalid` for one that is named twice.
+ * @throws Fault `not-found`, or `invalid` for a profile that is named twice
  */
 export function requestedProfiles(view: View, project: string, names: readonly string[]): ProfileDefinition[] {
   const missing = names.find((name) => !profileExists(view, project, name));

@@ -2,7 +2,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import type { Caller } from '../../access/caller.js';
 import { port } from '../../port.js';
 
-/** What a start of an instance asks of its snapshots. */
+/** Takes the snapshots that are scheduled for the start of an instance. */
 export interface StartupSnapshots {
   /** Takes a snapshot if `snapshots.schedule` has `@startup`. Must be called inside the instance's turn, before it runs. */
   beforeStart(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void>;

@@ -5,8 +5,8 @@ import type { Store } from '@incus/db/store/store.js';
 import { eventOf } from '../core/instance-events.js';
 
 /**
- * Stores a fact about a device in its options. A device of a profile is overridden, so that the other users of the profile keep
- * theirs. Must be called inside the instance's turn.
+ * Stores options of a device. A device from a profile is overridden in the instance, so the profile does not change. Must be called inside
+ * the instance's turn.
  */
 export async function setDeviceOption(store: Store, id: number, name: string, options: ConfigMap): Promise<void> {
   await store.transaction(async (tx) => {

@@ -33,6 +33,6 @@ test.each([
   expect(mergeRawIdmap(base, parseRawIdmap(raw))).toEqual(expected);
 });
 
-test('a host id of the map itself is refused', () => {
+test('a host ID inside the range of the map is refused', () => {
   expect(() => mergeRawIdmap(base, parseRawIdmap('uid 1000000 0'))).toThrow('Host ID is in the range of subids');
 });

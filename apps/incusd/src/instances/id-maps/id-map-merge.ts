@@ -9,8 +9,8 @@ interface Span {
 }
 
 /**
- * Puts single ids of the host (`raw.idmap`) into a map: where they stand, the map is cut open.
- * @throws Fault `invalid` for a host id that belongs to the map's own range: two ids of the container would be one.
+ * Merges the entries of `raw.idmap` into an ID map, and splits the ranges that they overlap.
+ * @throws Fault `invalid` for a host ID inside the map's own range: two IDs of the container would map to it
  */
 export function mergeRawIdmap(base: readonly IdRange[], entries: readonly RawIdmapEntry[]): readonly IdRange[] {
   if (entries.length === 0) return base;

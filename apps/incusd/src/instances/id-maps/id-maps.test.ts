@@ -17,14 +17,14 @@ const create = (name: string, config = {}): Promise<Answer> =>
 const change = (name: string, action: string): Promise<void> =>
   done(slice.ask('PUT', `/1.0/instances/${name}/state`, { action, force: true }));
 const configure = (name: string, config: object): Promise<unknown> => slice.ok('PATCH', `/1.0/instances/${name}`, { config });
-/** The map it runs with. */
+/** The ID map that a container was started with. */
 const mapOf = (name: string): readonly IdRange[] => {
   const spec = (slice.get(InstanceRuntime).driver('container') as FakeDriver).specs.get(name);
   return spec?.type === 'container' ? spec.idmap : [];
 };
 const ISOLATED = { 'security.idmap.isolated': 'true' };
 
-test('isolated instances that start at once have different ids; those of a deleted one are given again', async () => {
+test('isolated containers that start concurrently get different IDs, and the IDs of a deleted one are reused', async () => {
   await done(create('shared'));
   await change('shared', 'start');
   const base = mapOf('shared')[0]?.hostId ?? 0;
@@ -43,7 +43,7 @@ test('isolated instances that start at once have different ids; those of a delet
   expect(mapOf('e')[0]?.hostId).toBe(starts[1]);
 });
 
-test('size and base are as configured, from the next start on', async () => {
+test('a configured size and base apply from the next start', async () => {
   await configure('a', { 'security.idmap.size': '100000' });
   await change('a', 'restart');
   expect(mapOf('a')).toMatchObject([{ count: 100_000 }]);
@@ -56,7 +56,7 @@ test('size and base are as configured, from the next start on', async () => {
   expect(mapOf('a')).toEqual(mapOf('shared'));
 });
 
-test('more ids than there are, or ids of the host, are refused', async () => {
+test('a range that is too large, or that includes IDs of the host, is refused', async () => {
   const tooMany = await create('many', { ...ISOLATED, 'security.idmap.size': '4000000000' });
   expect(tooMany).toMatchObject({ status: 400, error: 'Not enough uid/gid available for the container' });
   const theHosts = await create('host', { ...ISOLATED, 'security.idmap.base': '0' });

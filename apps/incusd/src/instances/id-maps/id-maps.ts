@@ -16,29 +16,29 @@ import { isPrivileged } from '../core/security-keys.js';
 import { idmapOf } from './id-map-json.js';
 import { type IdSpan, isolatedStart, ownSpan } from './isolated-ids.js';
 
-/** Used where /etc/subuid and /etc/subgid say nothing about root, as Incus does. */
+/** The default of Incus for a host whose /etc/subuid and /etc/subgid have no entry for root. */
 const DEFAULT_RANGE = { start: 1_000_000, count: 1_000_000_000 };
-/** Fewer ids than this do not hold a distribution's users. */
+/** A Linux distribution needs at least this many IDs. */
 export const COUNT_MIN = 65_536;
 
 const BASE_KEY = 'volatile.idmap.base';
 
-/** Whether an instance has ids that no other one has. */
+/** Whether a container has a range of IDs that it shares with no other container. */
 export const isIsolated = (type: InstanceType, config: ConfigMap): boolean =>
   hasMap(type, config) && isTrue(config['security.idmap.isolated']);
 
-/** Profiles may set keys of containers for virtual machines, too. */
+/** A profile may set container keys for a VM, too, which has no ID map. */
 const hasMap = (type: InstanceType, config: ConfigMap): boolean => INSTANCE_TYPES[type].sharesKernel && !isPrivileged(config);
 
-/** Which host ids containers of this member may use. Read once: a change of /etc/subuid wants a restart, as in Incus. */
+/** The host IDs that containers on this member may use. As in Incus, a change of /etc/subuid needs a restart of the daemon. */
 @Injectable()
 export class IdMaps {
   private readonly uids = subordinateRange('/etc/subuid') ?? DEFAULT_RANGE;
   private readonly gids = subordinateRange('/etc/subgid') ?? DEFAULT_RANGE;
 
   /**
-   * The map of an instance: empty for privileged containers and for virtual machines. An isolated one has ids of its own since its first start; before that,
-   * it is shown those it could have.
+   * The ID map of an instance; empty for privileged containers and VMs. An isolated container gets its range at its first start. Before
+   * that, this returns a range that it could get.
    * @throws Fault
    */
   of(type: InstanceType, config: ConfigMap): readonly IdRange[] {
@@ -53,15 +53,15 @@ export class IdMaps {
     );
   }
 
-  /** Host uid of the instance's root: owns the directory of its volume. */
+  /** The host UID of the instance's root user, which owns the directory of its volume. */
   rootUid(type: InstanceType, config: ConfigMap): number {
     return this.of(type, config).find((range) => range.kind !== 'gid' && range.containerId === 0)?.hostId ?? 0;
   }
 
   /**
-   * Where the ids of an instance that is about to start begin; 0 for one that is not isolated.
-   * @param view Of the transaction that stores it: of two that start at once, one looks again.
-   * @throws Fault `invalid` when there are not enough.
+   * The first host ID for an instance that is about to start; 0 unless it is isolated.
+   * @param view The transaction that stores the result, so that one of two concurrent starts is retried.
+   * @throws Fault `invalid` if not enough IDs are free
    */
   baseFor(view: View, instance: Pick<InstanceRecord, 'id' | 'nodeId' | 'type' | 'expandedConfig'>): number {
     const { id, nodeId, type, expandedConfig: config } = instance;
@@ -81,7 +81,7 @@ export class IdMaps {
     const given = config['security.idmap.base'] ?? '';
     const hostId = given === '' ? isolatedStart(range, count, [], Number(config[BASE_KEY] ?? '0')) : Number(given);
     if (hostId === undefined) throw notEnough();
-    // Others than these are the host's, or somebody else's on it.
+    // IDs outside this range belong to the host or its users.
     if (hostId < range.start || hostId + count > range.start + range.count)
       throw invalid(
         `Host ids ${hostId} to ${hostId + count - 1} (security.idmap.base) are outside the range for containers (/etc/subuid and /etc/subgid)`,
@@ -104,7 +104,7 @@ export class IdMaps {
     ];
   }
 
-  /** Ids that are there for users and for groups. */
+  /** The IDs that are available both as UIDs and as GIDs. */
   private both(): IdSpan {
     const start = Math.max(this.uids.start, this.gids.start);
     const end = Math.min(this.uids.start + this.uids.count, this.gids.start + this.gids.count);
@@ -114,7 +114,7 @@ export class IdMaps {
 
 const notEnough = (): Fault => invalid('Not enough uid/gid available for the container');
 
-/** `security.idmap.size`; undefined where it says nothing. */
+/** `security.idmap.size`; undefined for the default size. */
 function sizeOf(config: ConfigMap): number | undefined {
   const size = config['security.idmap.size'] ?? '';
   return size === '' || size === 'auto' ? undefined : Number(size);

@@ -5,7 +5,7 @@ const range = { start: 1_000_000, count: 1_000_000 };
 const K64 = 65_536;
 const first = range.start + K64;
 
-test('the first gap that is large enough, after the ids that are shared', () => {
+test('a container gets the first gap that is large enough, after the shared IDs', () => {
   const taken = [
     { start: first + 3 * K64, count: K64 },
     { start: first, count: K64 },
@@ -17,14 +17,14 @@ test('the first gap that is large enough, after the ids that are shared', () => 
   expect(isolatedStart(range, range.count - K64 + 1, [], 0)).toBeUndefined();
 });
 
-test('an instance keeps its ids unless somebody else has some of them, or they are shared', () => {
+test('a container keeps its IDs unless they overlap those of a different container or the shared IDs', () => {
   const former = first + 5 * K64;
   expect(isolatedStart(range, K64, [{ start: first, count: K64 }], former)).toBe(former);
   expect(isolatedStart(range, K64, [{ start: former + K64 - 1, count: 10 }], former)).toBe(first);
   expect(isolatedStart(range, K64, [], range.start + 12_345)).toBe(first);
 });
 
-test('single ids put into a map do not make its span another one', () => {
+test('entries of raw.idmap do not change the span of a map', () => {
   const map = [
     { containerId: 0, hostId: first, count: 1000 },
     { containerId: 1000, hostId: 1000, count: 1 },

@@ -1,19 +1,19 @@
 import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 
-/** Host ids in a row. */
+/** A range of consecutive host IDs. */
 export interface IdSpan {
   readonly start: number;
   readonly count: number;
 }
 
-/** Ids at the beginning that no isolated instance gets: those of every other instance begin there. */
+/** The first IDs are shared by all containers that are not isolated. No isolated container gets them. */
 const SHARED_COUNT = 65_536;
 
 /**
- * Where the ids of an isolated instance begin: where they did, if nobody else has them now, else at the first gap.
+ * The first host ID of an isolated container: its former one if that range is still free, else the start of the first gap.
  *
- * @param former 0: it had none.
- * @returns Undefined when there is no gap large enough.
+ * @param former 0 if it had none.
+ * @returns Undefined if no gap is large enough.
  */
 export function isolatedStart(range: IdSpan, count: number, taken: readonly IdSpan[], former: number): number | undefined {
   const end = range.start + range.count;
@@ -28,7 +28,7 @@ export function isolatedStart(range: IdSpan, count: number, taken: readonly IdSp
   return start + count <= end ? start : undefined;
 }
 
-/** What an instance has of its own: the part of its map that goes straight from the base on, without single ids of `raw.idmap`. */
+/** The range that a container owns: the part of its map that counts up from the base, without the entries of `raw.idmap`. */
 export function ownSpan(base: number, map: readonly Pick<IdRange, 'containerId' | 'hostId' | 'count'>[]): IdSpan {
   const ends = map.filter(({ containerId, hostId }) => hostId - containerId === base).map(({ hostId, count }) => hostId + count);
   return { start: base, count: Math.max(0, ...ends.map((end) => end - base)) };

@@ -9,10 +9,10 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { nicNames } from '../devices/nic/nic-selectors.js';
 import { randomMac } from '../devices/nic/random-mac.js';
 
-/** Whether the guest said that it is ready to serve. */
+/** Whether the guest has reported that it is ready. */
 export const READY_KEY = 'volatile.last_state.ready';
 
-/** With the volatile keys its devices want, without those of devices that are gone. */
+/** Adds the volatile keys that the devices need, and removes those of removed devices. */
 export function withVolatile(view: View, instance: InstanceRecord): InstanceRecord {
   const missing = missingVolatile(instance.expandedDevices, instance.expandedConfig, () => randomMac(view, instance.project));
   const entries = Object.entries({ ...instance.config, ...missing });
@@ -20,12 +20,12 @@ export function withVolatile(view: View, instance: InstanceRecord): InstanceReco
   return { ...instance, config, expandedConfig: { ...instance.expandedConfig, ...missing } };
 }
 
-/** 0 to 2 and the last one have a meaning of their own. */
+/** The vsock context IDs that a guest can have. 0 to 2 and the highest one are reserved. */
 const SOCKET_IDS = { first: 3, last: 2 ** 32 - 2 };
 
 /**
- * With the address for connections between host and guest that a virtual machine has from its first start on.
- * @param isNew On this member: another one may have its address.
+ * Gives a VM a vsock context ID, which it keeps from its first start on.
+ * @param isNew The VM is new on this member, so a different VM may have its ID.
  */
 export function withSocketId(instance: InstanceRecord, taken: () => ReadonlySet<number>, { isNew = false } = {}): InstanceRecord {
   const present = instance.config[SOCKET_ID_KEY] ?? '';
@@ -38,19 +38,19 @@ export function withSocketId(instance: InstanceRecord, taken: () => ReadonlySet<
   return withConfig(instance, { [SOCKET_ID_KEY]: String(id) });
 }
 
-/** Keys that differ between two versions of an instance's own config; those that are gone get an empty value. */
+/** The keys that differ between two versions of an instance's own configuration. Removed keys get an empty value. */
 export function configChanges(before: ConfigMap, after: ConfigMap): Record<string, string> {
   const gone = Object.keys(before).filter((key) => after[key] === undefined);
   const changed = Object.entries(after).filter(([key, value]) => before[key] !== value);
   return { ...Object.fromEntries(gone.map((key) => [key, ''])), ...Object.fromEntries(changed) };
 }
 
-/** What cloud-init reads at its first run. */
+/** The keys that cloud-init reads at its first run. */
 const CLOUD_INIT_KEYS = ['cloud-init', 'user'].flatMap((prefix) =>
   ['vendor-data', 'user-data', 'network-config'].map((key) => `${prefix}.${key}`),
 );
 
-/** A new instance id where a change concerns cloud-init: by it, it knows to run again. */
+/** Sets a new instance ID if a change concerns cloud-init, which makes cloud-init run again. */
 export function withCloudInitId(before: InstanceRecord, after: InstanceRecord): InstanceRecord {
   const names = (instance: InstanceRecord): string =>
     [...nicNames(instance.expandedDevices, instance.expandedConfig).values()].sort().join(' ');

@@ -24,7 +24,7 @@ const mounted = (): readonly string[] =>
     ?.mounts.filter(({ made }) => made !== undefined)
     .map(({ target }) => target) ?? [];
 
-test('an instance has a device file for as long as the host has it, wherever it appears', async () => {
+test('an optional device node is hotplugged when it appears on the host, and removed when it disappears', async () => {
   const [first, second] = [join(slice.dir, 'first'), join(slice.dir, 'folder', 'second')];
   await setDevice(first);
   await done(slice.ask('PUT', '/1.0/instances/c1/state', { action: 'start' }));
@@ -39,7 +39,7 @@ test('an instance has a device file for as long as the host has it, wherever it 
   await until(() => mounted().includes(second), 10_000, 'the device in a new folder');
 });
 
-test('a path that nobody can look at is that of no device', async () => {
+test('a source path that cannot be inspected counts as an absent device', async () => {
   const loop = join(slice.dir, 'loop');
   symlinkSync(loop, loop);
   const device = (path: string): Record<string, string> => ({ type: 'unix-char', path, required: 'false' });
@@ -58,7 +58,7 @@ test('a path that nobody can look at is that of no device', async () => {
   await slice.ok('PATCH', '/1.0/instances/c1', { devices: { loop: none, below: none, long: none, real: none } });
 });
 
-test('a device that is required and missing is refused, and so is another kind of file', async () => {
+test('a required device is refused if it is missing or is not a device node of its type', async () => {
   const add = (options: Record<string, string>): Promise<Answer> =>
     slice.ask('PATCH', '/1.0/instances/c1', { devices: { more: { type: 'unix-block', ...options } } });
   expect((await add({ path: '/nowhere' })).error).toContain("The required device path doesn't exist");
@@ -66,7 +66,7 @@ test('a device that is required and missing is refused, and so is another kind o
   expect((await add({ source: '/etc/passwd' })).error).toContain('Path needs to be in /dev');
 });
 
-test('hardware that is chosen by what it is comes and goes with the instance running', async () => {
+test('hardware that is selected by its properties is hotplugged into a running instance and removed again', async () => {
   const hardware = new FakeHardware(join(slice.dir, 'hardware'));
   hardware.usb(1, 4, { vendor: '0951', product: '1666' });
   const devices = { dev: { type: 'none' }, stick: { type: 'usb', vendorid: '0951' }, disk: { type: 'unix-hotplug', vendorid: '0951' } };

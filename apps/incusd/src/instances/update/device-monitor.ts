@@ -12,23 +12,23 @@ import { awaitedDevices } from '../devices/host/device-nodes.js';
 import { LiveUpdate } from './live-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
-/** Device files an instance can do without, or folders of them, and what was there when it was last looked. */
+/** The optional device nodes of an instance, or directories of them, and their state at the last check. */
 interface Awaited {
   readonly paths: readonly string[];
   seen: string | undefined;
 }
 
-/** Events of one moment are looked at once, after this many milliseconds. */
+/** Events within this many milliseconds cause one check. */
 const SETTLE_MS = 20;
 
 /**
- * Device files of the host that come and go while instances run which may have them (`required=false`). What counts is what
- * is there, not what was told: an event only says that it is time to look.
+ * Hotplugs device nodes of the host into running instances that have optional devices (`required=false`). An inotify event only triggers a
+ * check of what exists now.
  */
 @Injectable()
 export class DeviceMonitor {
   private readonly awaited = new Map<number, Awaited>();
-  /** By directory: the nearest one that exists above each device file. */
+  /** By directory: the nearest existing ancestor of each device node. */
   private readonly watchers = new Map<string, FSWatcher>();
   private timer: NodeJS.Timeout | undefined;
   private stopWatching: () => void = () => undefined;
@@ -58,13 +58,13 @@ export class DeviceMonitor {
     const paths = instance === undefined ? [] : awaitedDevices(instance.expandedDevices, this.settings.paths.hardware);
     const known = this.awaited.get(id)?.paths ?? [];
     if (paths.join('\0') === known.join('\0')) return;
-    // Looked at even if nothing changes from now on: it may have, while the instance was being started.
+    // Check once even without an event, because a device may have changed during the start.
     if (paths.length > 0) this.awaited.set(id, { paths, seen: undefined });
     else this.awaited.delete(id);
     this.lookSoon();
   }
 
-  /** What came may be gone again already, but an instance that was looked at in between has it. */
+  /** Forces an update: the device may be gone again, but an instance that was updated in between still has it. */
   private changed(path: string): void {
     const concerned = [...this.awaited.values()].filter(({ paths }) =>
       paths.some((awaited) => awaited === path || awaited.startsWith(`${path}/`) || isEntryOf(awaited, path)),
@@ -92,7 +92,7 @@ export class DeviceMonitor {
     }
   }
 
-  /** Until nothing is made between finding a directory and watching it. */
+  /** Repeats until no new directory has appeared between finding a directory and watching it. */
   private watchDirectories(): void {
     for (let settled = false; !settled; ) {
       settled = true;
@@ -112,21 +112,21 @@ export class DeviceMonitor {
   private watchDirectory(directory: string): boolean {
     try {
       const watcher = watch(directory, { persistent: false }, (event, name) => {
-        // The other kind tells of every byte written to a device.
+        // `change` events fire for every write to a device.
         if (event === 'rename') this.changed(name === null || name === basename(directory) ? directory : join(directory, name));
       });
       watcher.on('error', () => this.lookSoon());
       this.watchers.set(directory, watcher);
       return true;
     } catch (error) {
-      // Gone again, or the host has no watches left: then what comes is seen when something else changes.
+      // The directory is gone, or the host is out of inotify watches. New devices are then noticed at the next other event.
       this.log.warn({ err: error, directory }, 'could not watch for devices');
       return false;
     }
   }
 }
 
-/** Of udev's folder: devices without files, such as network interfaces, are listed there as well. */
+/** Whether a path is udev's entry for a device node. Its directory also lists devices without nodes, such as network interfaces. */
 const isEntryOf = (folder: string, path: string): boolean => folder === `${dirname(path)}/` && isFileEntry(basename(path));
 
 function identityOf(path: string): string {
@@ -135,7 +135,7 @@ function identityOf(path: string): string {
   return found === undefined ? '' : `${found.mode}:${found.rdev}`;
 }
 
-/** Users choose these paths: one may be too long, or a link to itself. Nothing is watched then; the start of the instance reports the error. */
+/** Users choose these paths, so one may be too long or a link loop. It is not watched then; the start of the instance reports the error. */
 function lookAt(path: string): Stats | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false });
@@ -144,7 +144,7 @@ function lookAt(path: string): Stats | undefined {
   }
 }
 
-/** None where there is no udev. */
+/** Empty on a host without udev. */
 function entriesOf(folder: string): string[] {
   try {
     return readdirSync(folder);

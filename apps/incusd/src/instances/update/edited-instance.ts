@@ -36,7 +36,7 @@ export function editedInstance(view: View, checks: ConfigChecks, current: Instan
   return next;
 }
 
-/** Clients send back what they were shown: volatile keys they leave out are kept, as the daemon needs them. */
+/** Keeps the volatile keys that the daemon needs, even if the client leaves them out. */
 function keepVolatile(current: InstanceRecord, put: InstancePut): Record<string, string> {
   const kept = Object.entries(current.config).filter(
     ([key]) =>
@@ -47,13 +47,13 @@ function keepVolatile(current: InstanceRecord, put: InstancePut): Record<string,
 
 const IDMAP_KEYS = ['volatile.idmap.base', 'volatile.idmap.current', 'volatile.idmap.next', 'volatile.last_state.idmap'];
 
-/** Files on disk belong to the ids of this map: who forgets it would find them owned by somebody else. */
+/** Files on disk are owned by the IDs of this map. Without it, they would have the wrong owners. */
 function refuseLostIdmap(current: InstanceRecord, put: InstancePut): void {
   const isLost = IDMAP_KEYS.some((key) => current.config[key] !== undefined && (put.config[key] ?? '') === '');
   if (isLost) throw invalid("Volatile idmap keys can't be deleted by the user");
 }
 
-/** Without these an instance is not itself any more. Others a user may drop, to have them made anew. */
+/** These keys hold the identity and state of an instance. A client may drop other volatile keys to have them generated again. */
 const KEPT = new Set([
   'volatile.uuid',
   'volatile.uuid.generation',

@@ -63,7 +63,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
     clearTimeout(this.retry);
   }
 
-  /** Follows each state of the database once: the change of an ACL asks for it, and then the client that waits for the change. */
+  /** Runs once for each database revision, although both the commit and the waiting client ask for it. */
   reconcile(): Promise<ApplyFailure[]> {
     const { revision } = this.store;
     if (this.last?.revision !== revision) this.last = { revision, done: this.pass() };

@@ -29,7 +29,7 @@ function hold(runtime: InstanceRuntime, id: number, activity: Activity): () => v
   return release;
 }
 
-test('a changed key of a profile takes no turn of a stopped instance', async () => {
+test('a changed profile key does not wait for the turn of a stopped instance', async () => {
   const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'i0'));
   const release = hold(slice.get(InstanceRuntime), id, 'export');
   const turns = jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon');
@@ -52,7 +52,7 @@ test('a changed device reaches every instance, but not all at the same time', as
   expect(most).toBeLessThan(COUNT);
 });
 
-test('a request outwaits the writing of backup.yaml, however long that takes', async () => {
+test('a request waits for the write of backup.yaml without a time limit', async () => {
   jest.useFakeTimers();
   const runtime = new InstanceRuntime(new Map());
   const release = hold(runtime, 1, 'describe');

@@ -20,7 +20,7 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
 
-/** Whether the root disk would lie in another pool, or in none. Whether there are several is checked elsewhere. */
+/** Whether the root disk would move to a different pool, or disappear. Several root disks are refused elsewhere. */
 function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
   const pools = (devices: DevicesMap): string[] =>
     devicesOfType(devices, 'disk')
@@ -30,7 +30,9 @@ function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
   return from.length === 1 && to.length <= 1 && from[0] !== to[0];
 }
 
-/** A profile is saved also when a disk cannot follow it, and the disk limit would then count less than the VM has. @throws Fault `invalid` */
+/**
+ * A profile is saved even if a disk cannot shrink. The project's disk limit would then count less than the VM has. @throws Fault `invalid`
+ */
 function refuseShrinking(view: View, before: InstanceRecord, after: InstanceRecord): void {
   if (INSTANCE_TYPES[after.type].sharesKernel) return;
   const [[, was], [, becomes]] = [rootDisk(before.expandedDevices), rootDisk(after.expandedDevices)];
@@ -38,7 +40,7 @@ function refuseShrinking(view: View, before: InstanceRecord, after: InstanceReco
     throw invalid('Block volumes cannot be shrunk. Override the root disk of the instance with its present size first');
 }
 
-/** The instances behind a profile. */
+/** Checks a profile change against the instances that use the profile, and applies it to them. */
 @Injectable()
 export class InstanceProfileUsers implements ProfileUsers {
   constructor(
@@ -84,7 +86,7 @@ export class InstanceProfileUsers implements ProfileUsers {
       former,
       users.map(({ before }) => before),
     );
-    // The profile has changed; what a running instance could not follow takes effect at its next start.
+    // The profile is saved. A change that failed on a running instance takes effect at its next start.
     if (failures.length > 0)
       throw new Fault('internal', `The following instances failed to update (profile change still saved):\n${failures.join('')}`);
   }

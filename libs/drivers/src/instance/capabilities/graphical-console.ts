@@ -6,7 +6,7 @@ import type { InstanceSpec } from '../spec/instance-spec.js';
 export interface GraphicalConsole {
   /** A connection that speaks SPICE. A client opens several for one session. */
   openScreen(spec: InstanceSpec): Promise<Duplex>;
-  /** What it shows now, as PNG. */
+  /** A screenshot, as PNG. */
   takeScreenshot(spec: InstanceSpec): Promise<Buffer>;
 }
 

@@ -3,16 +3,16 @@ import type { Duplex } from 'node:stream';
 import type { InstanceDriver } from '../driver.js';
 import type { InstanceSpec, VmSpec } from '../spec/instance-spec.js';
 
-/** Who made a connection from inside an instance. */
+/** The process inside an instance that opened a connection. */
 export interface Guest {
   readonly instanceId: number;
-  /** Init process of the instance then: another run of it is another machine. */
+  /** The instance's init process at that time. It identifies one run of the instance. */
   readonly initPid: number;
-  /** It is root of the instance, not of one inside. */
+  /** The process is root of the instance itself, not of a nested container. */
   readonly isRoot: boolean;
 }
 
-/** Ability to tell from which instance a unix connection comes. */
+/** Ability to identify the instance from which a Unix socket connection comes. */
 export interface GuestRecognizing {
   /** @returns Undefined for every process that is in no instance of this driver. */
   guestOf(connection: Socket): Guest | undefined;
@@ -20,7 +20,7 @@ export interface GuestRecognizing {
 
 export const canRecognizeGuests = (driver: InstanceDriver): driver is InstanceDriver & GuestRecognizing => 'guestOf' in driver;
 
-/** What programs in a guest hear of it. */
+/** An event of the guest API. */
 export interface GuestEvent {
   readonly type: 'config' | 'device';
   readonly timestamp: string;
@@ -34,11 +34,11 @@ export interface GuestServing {
   readonly serve: (key: string, connection: Duplex) => void;
 }
 
-/** Ability to connect guests with their host that are no processes of it. */
+/** Ability to serve the guest API to VMs, which cannot reach a Unix socket of the host. */
 export interface GuestConnecting {
-  /** @returns Ends all connections, and takes no more. */
+  /** @returns A function that closes all connections and stops listening. */
   listenToGuests(serving: GuestServing): Promise<() => Promise<void>>;
-  /** Does nothing where the guest has nobody to tell. */
+  /** Does nothing if the guest has no running agent. */
   notifyGuest(spec: InstanceSpec, event: GuestEvent): Promise<void>;
 }
 

@@ -17,9 +17,9 @@ export interface NetworkFigures {
 /** What a running instance uses and has used, for the metrics endpoint. Sizes in bytes. */
 export interface InstanceFigures {
   readonly cpus: number;
-  /** By what the processor did, such as `user` and `system`; virtual machines know more kinds. */
+  /** By CPU mode, such as `user` and `system`. VMs report more modes. */
   readonly cpuSeconds: readonly { readonly cpu: string; readonly mode: string; readonly seconds: number }[];
-  /** By the name that the contract's series have, such as `MemTotal`. */
+  /** By the name in the metrics of Incus, such as `MemTotal`. */
   readonly memoryBytes: Readonly<Record<string, number>>;
   readonly oomKills: number;
   readonly disks: readonly {
@@ -45,13 +45,13 @@ export interface InstanceFigures {
 export interface MeasuredInstance<Spec extends InstanceSpec = InstanceSpec> {
   readonly spec: Spec;
   readonly handle: InstanceHandle;
-  /** What it has mounted, by the path on the host; the root file system with `/` as its mount point. */
+  /** Its mounts, each with its path on the host. The root file system has the mount point `/`. */
   readonly filesystems: readonly { readonly source: string; readonly mountpoint: string }[];
 }
 
 /** Ability to measure many instances in one go. */
 export interface Measuring {
-  /** @returns By the instance's id, without those that ended meanwhile. */
+  /** @returns By instance ID. Instances that stopped during the call are left out. */
   measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>>;
 }
 

@@ -4,7 +4,7 @@ import type { InstanceSpec } from '../spec/instance-spec.js';
 
 /** Ability to copy all memory of a running instance, for debuggers. */
 export interface MemoryDumping {
-  /** @param format Such as `elf`. The instance stands still until all is read. @throws Fault `invalid` for an unknown one */
+  /** @param format Such as `elf`. The instance is paused until the stream is read. @throws Fault `invalid` for an unknown format */
   dumpMemory(spec: InstanceSpec, format: string): Promise<Readable>;
 }
 

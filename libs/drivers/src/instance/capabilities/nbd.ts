@@ -11,19 +11,19 @@ export interface NbdServer {
 }
 
 export interface NbdExport {
-  /** Of the instance's configuration. */
+  /** The name of the disk device. */
   readonly device: string;
-  /** That clients ask for; empty for the default export. */
+  /** The export name that clients ask for; empty for the default export. */
   readonly name: string;
 }
 
-/** Block access to disks by NBD, and dirty bitmaps on the disks of running machines. */
+/** Block access to disks by NBD, and dirty bitmaps on the disks of running VMs. */
 export interface NbdAccess<Spec extends InstanceSpec = InstanceSpec> {
-  /** Serves a raw disk that no machine uses, for one connection. */
+  /** Serves a raw disk that no VM uses, for one connection. */
   serveDisk(path: string, isWritable: boolean): Promise<NbdServer>;
   /**
-   * Serves disks of a running machine read-only, all as they are at one moment, with their bitmaps. Devices that the machine does not
-   * have as disks are left out. A machine has one server at a time: the caller closes one before it asks for the next.
+   * Serves a read-only, point-in-time view of the disks of a running VM, with their bitmaps. Devices that are not disks of the VM are left
+   * out. A VM has one server at a time: the caller closes one before it asks for the next.
    */
   serveSnapshot(spec: Spec, exports: readonly NbdExport[]): Promise<NbdServer>;
   bitmaps(spec: Spec, device: string): Promise<StorageVolumeBitmap[]>;

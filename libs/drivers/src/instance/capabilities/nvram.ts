@@ -15,13 +15,13 @@ export interface UefiVariable {
   readonly keyIndex?: number;
 }
 
-/** The UEFI variables of virtual machines. The caller keeps a stopped machine from starting during a call. */
+/** The UEFI variables of VMs. The caller keeps a stopped VM from starting during a call. */
 export interface Nvram<Spec extends InstanceSpec = InstanceSpec> {
-  /** A stopped machine without variables gets the firmware's defaults. @throws Fault `invalid` without UEFI, or for a damaged store */
+  /** A stopped VM without variables gets the firmware's defaults. @throws Fault `invalid` without UEFI, or for a damaged store */
   read(spec: Spec, isRunning: boolean): Promise<UefiVariable[]>;
-  /** Replaces all variables of a stopped machine atomically. @throws Fault `invalid` when they do not fit */
+  /** Replaces all variables of a stopped VM atomically. @throws Fault `invalid` when they do not fit */
   write(spec: Spec, variables: readonly UefiVariable[]): Promise<void>;
-  /** Gives a stopped machine the firmware's defaults. */
+  /** Resets a stopped VM to the firmware's defaults. */
   reset(spec: Spec): Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 import type { InstanceDriver } from '../driver.js';
 
-/** Ability to judge `raw.lxc` before an instance is ever started with it. */
+/** Ability to validate `raw.lxc` without starting a container. */
 export interface RawConfigChecking {
   /** @returns What is wrong, or undefined. */
   rawConfigError(text: string): Promise<string | undefined>;

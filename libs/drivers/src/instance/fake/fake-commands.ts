@@ -1,4 +1,4 @@
-/** What a command of the fake sees of its surroundings. */
+/** The environment of a fake command. */
 export interface CommandContext {
   readonly environment: Readonly<Record<string, string>>;
   readonly cwd: string;
@@ -56,7 +56,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   bash: async (args, context) => (args[0] === '-c' ? runScript(args[1] ?? '', context) : 0),
 };
 
-/** Commands separated by `;` or `&&`, words by blanks: enough for tests, nothing of a shell. */
+/** Splits commands at `;` or `&&`, and words at spaces. That is enough for tests; it is not a shell. */
 async function runScript(script: string, context: CommandContext): Promise<number> {
   let code = 0;
   for (const part of script.split(';')) {
@@ -73,7 +73,7 @@ async function runScript(script: string, context: CommandContext): Promise<numbe
   return code;
 }
 
-/** @returns its exit status; 127 for a command that is none of the few. */
+/** @returns The exit status; 127 for an unknown command. */
 export async function runCommand([name = '', ...args]: readonly string[], context: CommandContext): Promise<number> {
   const command = COMMANDS[name.slice(name.lastIndexOf('/') + 1)];
   return command === undefined ? 127 : command(args, context);

@@ -36,7 +36,7 @@ describe('running', () => {
     expect((await driver.start(spec('c1'), never)).pid).not.toBe(first.pid);
   });
 
-  test('a failure is used once, and its text is the reason of the last failed start', async () => {
+  test('an injected failure happens once, and becomes the reason of the last failed start', async () => {
     const { driver } = await opened();
     driver.failNext('start', new Fault('internal', 'no such bridge'));
     await expect(driver.start(spec('c1'), never)).rejects.toThrow('no such bridge');
@@ -55,7 +55,7 @@ describe('running', () => {
     expect(driver.isRunning('c1')).toBe(false);
   });
 
-  test('what runs is found again by the next driver with the same state file', async () => {
+  test('a new driver with the same state file recovers the running instances', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'fake-driver-'));
     try {
       const stateFile = join(dir, 'running.json');
@@ -127,7 +127,7 @@ describe('files', () => {
     expect(handle.pid).toBeGreaterThan(0);
   });
 
-  test('links lead nowhere out of the tree', async () => {
+  test('symbolic links cannot lead out of the tree', async () => {
     const { driver } = await opened();
     const client = await SftpClient.connect(await driver.openFiles(spec('c1')));
     await client.symlink('../../../../etc/target', '/root/up');

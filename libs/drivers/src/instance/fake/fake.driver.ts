@@ -33,11 +33,11 @@ export type FakeStep =
 export interface FakeDriverOptions {
   /** What it runs. Default: containers. */
   readonly type?: InstanceType;
-  /** Keeps what is running over a new driver, as real instances outlive the daemon. Default: forgotten with the driver. */
+  /** Stores the running instances for the next driver, as real instances outlive the daemon. Default: they are not stored. */
   readonly stateFile?: string;
   /** From being asked to shut down to being stopped, in milliseconds. Undefined: such requests are ignored. Default 0. */
   readonly shutdownMs?: number | undefined;
-  /** INCUS_DIR/run: where it is set, instances that other members may start are processes. */
+  /** INCUS_DIR/run. If it is set, instances that run under a lease get a real process, which the fence can kill. */
   readonly runDir?: string;
 }
 
@@ -61,11 +61,11 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
   readonly type: InstanceType;
   /** The last spec each instance was started or updated with, for tests to look at. */
   readonly specs = new Map<string, InstanceSpec>();
-  /** Who whoever connects to the guest API is taken for: by itself, nobody is in a fake instance. */
+  /** The instance that connections to the guest API are attributed to, since no real process runs in a fake instance. */
   visitor: { readonly key: string; readonly isRoot: boolean } | undefined;
-  /** Set while the daemon serves guests that are no processes of the host. */
+  /** Set while the daemon serves the guest API to VMs. */
   guestServing: GuestServing | undefined;
-  /** What such guests were told, by the instance's key. */
+  /** The events sent to VMs, with the key of each instance. */
   readonly told: { readonly key: string; readonly event: GuestEvent }[] = [];
   private measurements = 0;
   private events: DriverEvents | undefined;
@@ -105,7 +105,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     this.events?.stopped({ key, id: instance.id }, target);
   }
 
-  /** As if the instance hung, or worked again. */
+  /** Reports that the instance hangs, or works again. */
   setFailing(key: string, isFailing: boolean): void {
     this.events?.failing?.(this.require({ key }), isFailing);
   }
@@ -235,7 +235,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     };
   }
 
-  /** Some of everything, growing with every look. */
+  /** Made-up figures. The counters grow with every call. */
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     await this.step('measure');
     const count = ++this.measurements;
@@ -318,7 +318,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     await this.step('openConsole');
     this.require(spec);
     const [mine, theirs] = duplexPair();
-    // Whatever is typed comes back and goes into the log.
+    // Input is echoed and logged.
     mine.on('data', (chunk: Buffer) => {
       mine.write(chunk);
       this.consoles.set(spec.key, Buffer.concat([this.consoles.get(spec.key) ?? Buffer.alloc(0), chunk]));
@@ -373,7 +373,7 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     }
   }
 
-  /** At once and in place: a daemon that is killed right after must find its instances. */
+  /** Synchronous, because a daemon that is killed right afterwards must still recover its instances. */
   private save(): void {
     const { stateFile } = this.options;
     if (stateFile === undefined) return;

@@ -7,8 +7,8 @@ import { readRunRecord } from '../run-record.js';
 const LOOK_EVERY_MS = 50;
 
 /**
- * Processes in place of fake instances that other members may start: the fence ends those as it ends containers, and they
- * outlive the daemon as containers do. So what is claimed of it can be tested without containers.
+ * Real processes for fake instances that run under a lease. Like containers, they outlive the daemon and are killed by the fence, so
+ * fencing can be tested without containers.
  */
 export class StandIns {
   private readonly running = new Map<string, ProcessIdentity>();
@@ -30,7 +30,7 @@ export class StandIns {
     this.watch(key, { pid, startTicks });
   }
 
-  /** Whether it runs; from then on its end is told. */
+  /** Whether the process runs. If so, its exit is reported from now on. */
   async find(key: string): Promise<boolean> {
     const record = await readRunRecord(this.runDir, key);
     if (record === undefined || !isRunning(record.init)) return false;

@@ -6,7 +6,7 @@ import { until } from '../../../../../test/fixtures/until.js';
 import { StandIns } from '../fake/stand-ins.js';
 import { MemberLease, requireLease } from './member-lease.js';
 
-/** The program that ends instances, with processes in place of containers. */
+/** Tests the fence program, with plain processes instead of containers. */
 
 const SIDECAR = join(import.meta.dirname, '../../../../../.build/native/incus-sidecar');
 const WAIT_MS = 20_000;
@@ -38,7 +38,7 @@ const guardRuns = (): boolean => {
   return pid !== undefined && existsSync(`/proc/${pid}/exe`);
 };
 
-test('instances run for as long as the lease does, and those that others may start no longer', async () => {
+test('leased instances are killed when the lease expires, and other instances keep running', async () => {
   lease.extend(inMs(60_000), 'e1');
   await lease.guard();
   for (const key of ['c1', 'c2', 'local']) await instances.start(key, 'e1');
@@ -51,7 +51,7 @@ test('instances run for as long as the lease does, and those that others may sta
   expect(await instances.find('local')).toBe(true);
 });
 
-test('what appears after the lease has run out is ended as well', async () => {
+test('an instance that appears after the lease has expired is killed, too', async () => {
   lease.extend(inMs(60_000), 'e1');
   await instances.start('c1', 'e1');
   lease.extend(inMs(0), 'e1');
@@ -59,7 +59,7 @@ test('what appears after the lease has run out is ended as well', async () => {
   await until(() => ended.includes('c1: fenced'), WAIT_MS, 'it to end');
 });
 
-test('nothing starts without a lease, nor under a later one than it began under', async () => {
+test('a start is refused without a lease, or if the epoch has changed since it began', async () => {
   expect(() => requireLease(runDir, 'e1')).not.toThrow();
   lease.extend(inMs(0), 'e1');
   expect(() => requireLease(runDir, 'e1')).toThrow('has not heard from its cluster');
@@ -68,12 +68,12 @@ test('nothing starts without a lease, nor under a later one than it began under'
   expect(() => requireLease(runDir, 'e2')).not.toThrow();
 });
 
-test('a lease from before the machine was started again is none', () => {
+test('a lease from before a reboot of the host is invalid', () => {
   writeFileSync(join(runDir, 'lease'), `${inMs(60_000)} 00000000-0000-0000-0000-000000000000 e1\n`);
   expect(lease.current).toEqual({ state: 'expired', epoch: 'e1' });
 });
 
-test('there is one fence, however often it is asked for', async () => {
+test('repeated calls start only one fence process', async () => {
   lease.extend(inMs(60_000), 'e1');
   await Promise.all([lease.guard(), lease.guard()]);
   const guard = readFileSync(join(runDir, 'fence'), 'utf8');

@@ -13,8 +13,8 @@ interface Lease {
 }
 
 /**
- * For how long this member may run instances that others may start (`InstanceSpec.leaseEpoch`). The lease is a file, and
- * `incus-sidecar fence` goes by it: when it has run out, that program ends those instances, whatever has become of the daemon.
+ * How long this member may run instances that other members can take over (`InstanceSpec.leaseEpoch`). The lease is a file that
+ * `incus-sidecar fence` watches. When it expires, that program kills those instances, even if the daemon hangs or has died.
  */
 export class MemberLease {
   constructor(
@@ -23,8 +23,8 @@ export class MemberLease {
   ) {}
 
   /**
-   * @param untilNs On the clock of `process.hrtime`. Replaces what was promised before, also by less.
-   * @param epoch Starts that began under another one are refused from now on.
+   * @param untilNs On the clock of `process.hrtime`. Replaces the previous expiry, even a later one.
+   * @param epoch Starts that began under a different epoch are refused from now on.
    */
   extend(untilNs: bigint, epoch: string): void {
     const path = join(this.runDir, 'lease');
@@ -32,17 +32,17 @@ export class MemberLease {
     renameSync(`${path}.new`, path);
   }
 
-  /** From now on nobody ends instances here. The fence goes by itself. */
+  /** Turns fencing off on this member. The fence process exits by itself. */
   end(): void {
     rmSync(join(this.runDir, 'lease'), { force: true });
   }
 
-  /** Undefined: nothing was promised. */
+  /** Undefined if there is no lease. */
   get current(): Lease | undefined {
     return readLease(this.runDir);
   }
 
-  /** Makes sure that the program runs that ends instances. There must be a lease. @throws Fault when it does not */
+  /** Starts the fence process unless it runs. There must be a lease. @throws Fault if it does not start */
   async guard(): Promise<void> {
     if (this.isGuarded()) return;
     await startDetached([this.sidecarPath, 'fence', this.runDir], join(this.runDir, 'fence.log'));
@@ -56,7 +56,7 @@ export class MemberLease {
   }
 }
 
-/** @throws Fault `unavailable` when an instance that others may start may not be started here. */
+/** @throws Fault `unavailable` unless the lease is valid and has this epoch */
 export function requireLease(runDir: string, epoch: string): void {
   const lease = readLease(runDir);
   if (lease !== undefined && (lease.state === 'expired' || lease.epoch !== epoch))

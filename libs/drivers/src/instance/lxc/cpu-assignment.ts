@@ -1,11 +1,10 @@
 import { parseCpuLimit } from '@incus/api/instances/instance-limits.js';
 
 /**
- * The CPUs an instance gets for its `limits.cpu`: the set it names, or as many as it counts, the least given away ones
- * first. Undefined: all of them.
- * @param online CPUs the host offers.
- * @param taken Sets of the other instances that do not have all.
- * @param near Those of its NUMA nodes; a set of CPUs that it names itself counts more.
+ * The CPUs for `limits.cpu`: the set that it names, or for a count, the least used CPUs. Undefined: all CPUs.
+ * @param online The CPUs of the host.
+ * @param taken The CPU sets of the other pinned instances.
+ * @param near The CPUs of the instance's NUMA nodes. An explicit CPU set overrides them.
  */
 export function assignCpus(
   limit: string | undefined,
@@ -16,7 +15,7 @@ export function assignCpus(
   const parsed = parseCpuLimit(limit);
   if (near !== undefined && parsed?.kind !== 'set') {
     const offered = online.filter((cpu) => near.includes(cpu));
-    // All of them are still not all of the host's.
+    // All CPUs of the NUMA nodes may still be fewer than the host has.
     if (offered.length > 0 && offered.length < online.length) return assignCpus(limit, offered, taken) ?? offered;
   }
   // Only VMs can have a topology.
@@ -35,5 +34,5 @@ export function assignCpus(
     .sort((a, b) => a - b);
 }
 
-/** As cgroup files have it: `0,2-3` would do too, single numbers always do. */
+/** Formats a CPU set for a cgroup file, as single numbers without ranges. */
 export const formatCpuset = (cpus: readonly number[]): string => cpus.join(',');

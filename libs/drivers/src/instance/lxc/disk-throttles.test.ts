@@ -12,7 +12,7 @@ const before = new Map([
 ]);
 const after = new Map([['8:0', { readBytesPerSecond: 20, readsPerSecond: 5 }]]);
 
-test('limits of disks as each version of control groups has them, and their end', () => {
+test('disk limits are written and removed in the formats of cgroup 1 and 2', () => {
   expect(throttleSettings(before, after, host('blkio', 'v1')).map(({ file, value }) => `${file}: ${value}`)).toEqual([
     'blkio.throttle.read_bps_device: 8:0 20',
     'blkio.throttle.write_iops_device: 8:16 0',

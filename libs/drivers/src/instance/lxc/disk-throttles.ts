@@ -4,10 +4,10 @@ import type { DiskLimits } from '../spec/disk.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { CgroupSetting, LimitHost } from './lxc-limits.js';
 
-/** What a container may transfer from and to each disk of the host, by its number. */
+/** The I/O limits of a container for each block device of the host, by device number. */
 export type DiskThrottles = ReadonlyMap<string, DiskLimits>;
 
-/** Names of the limits for both versions of control groups. */
+/** The names of the limits in cgroup 1 and 2. */
 const KINDS = [
   ['readBytesPerSecond', 'read_bps', 'rbps'],
   ['readsPerSecond', 'read_iops', 'riops'],
@@ -15,7 +15,7 @@ const KINDS = [
   ['writesPerSecond', 'write_iops', 'wiops'],
 ] as const;
 
-/** Devices on one disk of the host share it: the mean of their limits holds for all, as in Incus. */
+/** As in Incus, disk devices on the same block device share the mean of their limits. */
 export async function diskThrottles({ limited }: Pick<ContainerSpec, 'limited'>): Promise<DiskThrottles> {
   const byDisk = new Map<string, DiskLimits[]>();
   for (const { path, limits } of limited) for (const disk of await disksOf(path)) byDisk.set(disk, [...(byDisk.get(disk) ?? []), limits]);
@@ -30,7 +30,7 @@ function meanOf(limits: readonly DiskLimits[]): DiskLimits {
   return Object.fromEntries(means);
 }
 
-/** What to write so that `after` holds where `before` did. @throws Fault `invalid` when the host cannot limit disks */
+/** The cgroup writes that change the limits from `before` to `after`. @throws Fault `invalid` if the host cannot limit disks */
 export function throttleSettings(before: DiskThrottles, after: DiskThrottles, { cgroups }: LimitHost): CgroupSetting[] {
   const disks = [...new Set([...before.keys(), ...after.keys()])];
   const isLegacy = cgroups.controllers.get('blkio')?.version === 'v1';

@@ -38,16 +38,16 @@ function isHandled(status: string, signal: number): boolean {
 }
 
 /**
- * systemd blocks its signals and reads them from a descriptor; an init that leaves SIGRTMIN+3 alone is none and gets
- * SIGPWR, as LXC does.
+ * systemd blocks its signals and reads them from a signalfd. An init that does not handle SIGRTMIN+3 is not systemd, and gets SIGPWR, as
+ * from LXC.
  * @param status Content of `/proc/PID/status` of the init process.
- * @returns undefined when it handles neither, or not yet.
+ * @returns Undefined if it handles neither signal, or not yet.
  */
 export function haltSignalFor(status: string): number | undefined {
   return [SIGRTMIN_PLUS_3, constants.signals.SIGPWR].find((signal) => isHandled(status, signal));
 }
 
-/** An init that has only just been started does not listen yet: so long it is waited for, in milliseconds. */
+/** How long to wait for a newly started init to install its signal handlers, in milliseconds. */
 const LISTEN_WAIT_MS = 2_000;
 const LISTEN_POLL_MS = 20;
 

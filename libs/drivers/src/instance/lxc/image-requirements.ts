@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 
-/** What the image says that its containers need, kept in `image.requirements.*`. @throws Fault `invalid` when this one has it not */
+/** Checks the `image.requirements.*` keys. @throws Fault `invalid` if the container does not meet one */
 export function checkImageRequirements(
   { config, privileged }: Pick<ContainerSpec, 'config' | 'privileged'>,
   kind: CgroupLayout['kind'],

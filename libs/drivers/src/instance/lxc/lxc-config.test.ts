@@ -65,7 +65,7 @@ function render(changes: Partial<ContainerSpec> = {}, input: Partial<LxcConfigIn
     .split('\n');
 }
 
-test('an unprivileged container without anything special', () => {
+test('a default unprivileged container gets the full base configuration', () => {
   expect(render()).toEqual([
     'lxc.log.file = /log/c1/lxc.log',
     'lxc.log.level = warn',
@@ -96,7 +96,7 @@ test('an unprivileged container without anything special', () => {
 });
 
 describe('what single settings add', () => {
-  test('privileged: dropped capabilities, few devices, no map', () => {
+  test('a privileged container drops capabilities, has few devices and no ID map', () => {
     const lines = render({ privileged: true, idmap: [] });
     expect(lines).toContain('lxc.cap.drop = sys_time sys_module sys_rawio mac_admin mac_override');
     expect(lines).toContain('lxc.mount.auto = proc:mixed sys:mixed cgroup:mixed');
@@ -105,7 +105,7 @@ describe('what single settings add', () => {
     expect(lines.filter((line) => line.startsWith('lxc.idmap') || line.startsWith('lxc.rootfs.options'))).toEqual([]);
   });
 
-  test('version 2 groups: their own keys and mount option', () => {
+  test('a cgroup 2 host gets its own keys and mount option', () => {
     const cgroups = { kind: 'unified', controllers: new Map([['memory', v2] as const, ['cpuset', v2] as const]) } as const;
     const limits = [{ controller: 'memory', file: 'memory.max', value: '1000' }];
     const lines = render({ privileged: true, idmap: [] }, { host: { ...host, cgroups }, limits, cpuset: '0,2' });
@@ -158,12 +158,12 @@ describe('what single settings add', () => {
     ]);
   });
 
-  test('lxcfs: its files over those of the kernel', () => {
+  test('the files of lxcfs are mounted over those of the kernel', () => {
     const lines = render({}, { host: { ...host, lxcfs: { mountPoint: '/var/lib/lxcfs', entries: ['proc/meminfo'] } } });
     expect(lines).toContain('lxc.mount.entry = /var/lib/lxcfs/proc/meminfo proc/meminfo none bind,optional 0 0');
   });
 
-  test('one interface: bridge, MTU and routes by family', () => {
+  test('a NIC gets its bridge, MTU and routes for each address family', () => {
     const lines = render({ nics: [nic, { ...nic, kind: 'p2p', parent: undefined, mtu: 1400, routes: ['10.1.0.0/24', 'fd00::/64'] }] });
     expect(lines.filter((line) => line.startsWith('lxc.net.0'))).toEqual([
       'lxc.net.0.type = veth',
@@ -196,7 +196,7 @@ describe('mounts', () => {
   });
 });
 
-describe('what must not get in', () => {
+describe('input that is refused', () => {
   test.each([
     [{ init: { environment: { A: 'x\nlxc.hook.start-host = /bin/evil' } } }],
     [{ config: { 'linux.sysctl.a': '1\rb' } }],

@@ -9,7 +9,7 @@ import type { MountSpec } from '../spec/mount.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 import type { CgroupSetting } from './lxc-limits.js';
 
-/** What the configuration depends on besides the instance: looked up once, passed in, so that rendering is pure. */
+/** The facts about the host that the configuration depends on. They are passed in, so that rendering is pure. */
 export interface LxcHost {
   readonly cgroups: Pick<CgroupLayout, 'kind' | 'controllers'>;
   /** Kernel interfaces of the host that exist and are shown inside, with whether each is a directory. */
@@ -43,7 +43,7 @@ export interface LxcConfigInput {
   readonly host: LxcHost;
   readonly files: LxcFiles;
   readonly limits: readonly CgroupSetting[];
-  /** What the host sides of its interfaces need, by device; see `hostCommands`. */
+  /** The commands that set up the host side of each NIC, by device; see `hostCommands`. */
   readonly hostCommands?: ReadonlyMap<string, readonly string[]>;
   /** See `mountedDeviceRules`. */
   readonly mountedDevices?: readonly string[];
@@ -73,7 +73,7 @@ export const ALLOWED_DEVICES: readonly string[] = [
   ...['c 5:0 rwm', 'c 5:1 rwm', 'c 5:2 rwm', 'c 10:229 rwm', 'c 10:200 rwm'], // tty, console, ptmx, fuse, tun
 ];
 
-/** Devices an instance is given beyond those, in the words of the `devices` controller. */
+/** The `devices` cgroup rules for the additional device nodes of a container. */
 export const nodeRules = (mounts: readonly MountSpec[]): string[] =>
   mounts.flatMap(({ made }) => (made?.kind === 'node' ? [`${made.type} ${made.major}:${made.minor} rwm`] : []));
 
@@ -164,7 +164,7 @@ const shellWord = (text: string): string => (/^[\w./-]+$/.test(text) ? text : `'
 
 function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Line[] {
   const lines: Line[] = [];
-  // What a container with the host's own user ids must not do to the host.
+  // A privileged container must not use these capabilities against the host.
   if (spec.privileged) lines.push(['lxc.cap.drop', 'sys_time sys_module sys_rawio mac_admin mac_override']);
   if (host.apparmorProfile !== undefined) {
     lines.push(['lxc.apparmor.profile', host.apparmorProfile]);
@@ -183,7 +183,7 @@ function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Lin
 
 function deviceLines({ spec, host, mountedDevices = [] }: LxcConfigInput): Line[] {
   const version = host.cgroups.controllers.get('devices')?.version;
-  // In a version 2 tree devices are a program attached to the group, not a controller in the list.
+  // In cgroup 2, device access is a BPF program attached to the cgroup, not a listed controller.
   if (version === undefined && host.cgroups.kind !== 'unified') return [];
   const prefix = version === 'v1' ? 'lxc.cgroup.devices' : 'lxc.cgroup2.devices';
   return [
@@ -239,7 +239,7 @@ const fstabWord = (path: string): string => path.replace(/[ \t\n\\]/g, (characte
 
 function nicLines(nic: NicSpec, index: number, files: LxcFiles, commands: readonly string[]): Line[] {
   const line = (key: string, value: string): Line => [`lxc.net.${index}.${key}`, value];
-  // Of a port of a bridge they go through the bridge, and LXC does not know how.
+  // The routes of a bridged NIC go through the bridge, which LXC cannot set up.
   const own = nic.parent === undefined ? nic.routes : [];
   const routes = (version: 4 | 6): string => own.filter((route) => route.includes(':') === (version === 6)).join(',');
   return [
@@ -273,7 +273,7 @@ function kindLines({ kind, mode, hostName }: NicSpec): Line[] {
   ];
 }
 
-/** There is nobody else in the network of a routed address, and no address for all of them. */
+/** A routed address has no neighbours in its subnet, and so no broadcast address. */
 const innerAddresses = ({ addresses, gateways }: RoutedAddresses): Line[] => [
   ...addresses.map(
     (address): Line =>
@@ -282,7 +282,7 @@ const innerAddresses = ({ addresses, gateways }: RoutedAddresses): Line[] => [
   ...gateways.map(({ family, via }): Line => [`ipv${family}.gateway`, via ?? 'dev']),
 ];
 
-/** What LXC runs once the host side is there, and before the instance does. It adds words of its own. */
+/** The script that LXC runs after it creates the host side and before the container runs. LXC appends its own arguments. */
 function upLines({ isolated, hairpin, hostName }: NicSpec, commands: readonly string[], files: LxcFiles): Line[] {
   const flags = [...(isolated === true ? ['isolated'] : []), ...(hairpin === true ? ['hairpin_mode'] : [])];
   const port = flags.length === 0 ? [] : [`${shellWord(files.sidecarPath)} port ${shellWord(hostName)} ${flags.join(' ')}`];
@@ -323,7 +323,7 @@ export function parseRawLxc(raw: string): (readonly [key: string, value: string]
   return entries;
 }
 
-/** Refuses what would take the instance out of the daemon's hands. @throws Fault `invalid` */
+/** Refuses keys that would take the container out of the daemon's control. @throws Fault `invalid` */
 export function validateRawLxc(raw: string): void {
   for (const [key] of parseRawLxc(raw)) {
     const forbidden = RAW_FORBIDDEN.get(key);

@@ -15,7 +15,7 @@ import type { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/ovn-ports.js';
 import { ignoreRouters } from '../../host/forwarding.js';
 
-/** Options a bind mount has no use for: what they say is so anyway. */
+/** Options that only repeat the defaults of a bind mount. */
 const IMPLIED_OPTIONS: ReadonlySet<string> = new Set([
   'bind',
   'rbind',
@@ -40,7 +40,7 @@ export function liveMountOptions(mount: MountSpec): string[] {
   ];
 }
 
-/** Disks and interfaces of one running container. */
+/** Hotplugs the mounts and NICs of one running container. */
 export class LiveDevices {
   constructor(
     private readonly sidecarPath: string,
@@ -108,7 +108,7 @@ export class LiveDevices {
     await this.sources.remove(mount);
   }
 
-  /** The instance may change a link at this very moment; the mount itself is made with its rights, so that it gains nothing. */
+  /** The container may change a link concurrently. The mount is made with the container's own rights, so it gains nothing by that. */
   private target(mount: MountSpec): string {
     return mountTarget(`/proc/${this.init.pid}/root`, mount);
   }
@@ -128,7 +128,7 @@ export class LiveDevices {
     await this.limits.set(nic, undefined);
   }
 
-  /** Under a name of its own until it is inside: the host may have one of the same. */
+  /** The interface has a temporary name until it is inside, because the host may have one with its final name. */
   private async attachWhole(nic: NicSpec): Promise<void> {
     await this.hostSide.change(undefined, nic);
     await this.hostSide.started([nic], this.init.pid);
@@ -146,14 +146,14 @@ export class LiveDevices {
     await this.configure(nic);
   }
 
-  /** Gives it the addresses that only the host knows. */
+  /** Sets the addresses that the guest cannot get by DHCP. */
   private async configure({ device, name, routed }: NicSpec): Promise<void> {
     if (routed === undefined) return;
     for (const line of [`link set dev ${name} up`, ...innerLines(name, routed)])
       await this.inside(`Failed to configure device "${device}"`, ['ip', ...line.split(' ')]);
   }
 
-  /** Also one that was attached half-way. */
+  /** Also removes a NIC whose attachment failed halfway. */
   private async detach(nic: NicSpec): Promise<void> {
     if (nic.kind === 'physical') return this.hostSide.change(nic, undefined);
     const netns = `--net=/proc/${hasHostSide(nic) ? 'self' : this.init.pid}/ns/net`;

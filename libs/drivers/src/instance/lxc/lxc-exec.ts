@@ -8,7 +8,7 @@ export interface ExecPlace {
   readonly sidecarPath: string;
   readonly init: ProcessIdentity;
   readonly architecture: string;
-  /** Control groups to join, as `joinableGroups` gives them. */
+  /** The cgroups to join, as `joinableGroups` returns them. */
   readonly groups: readonly string[];
   /** File that keeps the container's system call filter between commands. */
   readonly filterCache: string;
@@ -25,7 +25,7 @@ const COMPLAINT_MAX = 4096;
 export async function execInside(place: ExecPlace, request: ExecRequest): Promise<ExecSession> {
   const { terminal, output } = request;
   const limits = [...place.limits].map(([name, value]) => `${name}=${value}`);
-  // LXC tells whatever runs inside what it runs in.
+  // LXC sets this variable for every process in a container.
   const variables = Object.entries({ container: 'lxc', ...request.environment }).map(([key, value]) => `${key}=${value}`);
   const personality = personalityName(place.architecture) === 'linux32' ? PER_LINUX32 : 0;
   const child = await startControlled([

@@ -25,7 +25,7 @@ const eth0 = {
   sent: [5, 6, 7, 8] as [number, number, number, number],
 };
 
-test('figures of control groups version 1', () => {
+test('metrics are read from cgroup 1 files', () => {
   const files = {
     'cpuacct.usage_all': 'cpu user system\n0 1000000000 500000000\n1 0 0\n2 17',
     'cpuset.effective_cpus': '0-1',
@@ -62,7 +62,7 @@ test('figures of control groups version 1', () => {
   });
 });
 
-test('figures of control groups version 2', () => {
+test('metrics are read from cgroup 2 files', () => {
   const files = {
     'cpu.stat': 'usage_usec 3000000\nuser_usec 2000000\nsystem_usec 1000000',
     'memory.stat': 'anon 9\nfile 100\nshmem 2\nfile_mapped 3\nactive_anon 4\ninactive_anon 5\n',
@@ -87,7 +87,7 @@ test('figures of control groups version 2', () => {
   ]);
 });
 
-test('a file system counts by where it is mounted, a root that is only a part of the pool not at all', async () => {
+test('file systems are reported by mount point, except a root that only shares its pool', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'incus-ts-figures-'));
   try {
     const real = await readHostFigures(1, 1);

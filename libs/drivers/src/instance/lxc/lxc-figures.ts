@@ -7,7 +7,7 @@ import type { InstanceFigures, MeasuredInstance, NetworkFigures } from '../capab
 import { type Figures, memoryState, processCount } from './lxc-state.js';
 import type { AgentInterface } from './sidecar-agent.js';
 
-/** What is the same for all containers of one look. */
+/** The host's figures, which all containers of one measurement share. */
 export interface HostFigures {
   /** Names of block devices by `major:minor`. */
   readonly devices: ReadonlyMap<string, string>;
@@ -50,7 +50,7 @@ export function measuredFiles(layout: CgroupLayout, groups: ContainerGroups): Re
   return paths;
 }
 
-/** Lines of the kernel's memory statistics, in version 1 with everything below, and the contract's name. */
+/** Maps the lines of `memory.stat` (the hierarchical totals in cgroup 1) to the metric names of Incus. */
 const MEMORY_LINES: Readonly<Record<string, string>> = {
   total_active_anon: 'Active_anon',
   total_active_file: 'Active_file',
@@ -98,7 +98,7 @@ function effectiveCpus(figures: Figures, cpus: number): number {
   return set === undefined || set === '' ? cpus : parseNumberRanges(set).length;
 }
 
-/** Version 2 does not tell CPUs apart: everything is then the first one's, as in stock. */
+/** cgroup 2 has no figures for single CPUs. As in Incus, all time is reported for the first CPU. */
 function cpuSeconds(figures: Figures): InstanceFigures['cpuSeconds'] {
   const all = figures('cpuacct.usage_all');
   const of = (cpu: string, user: number, system: number): InstanceFigures['cpuSeconds'] => [
@@ -128,7 +128,7 @@ function memoryBytes(figures: Figures, hostBytes: number): Record<string, number
   return { ...found, MemTotal: total, MemAvailable: total - usage + cached, MemFree: total - usage, Swap: swap };
 }
 
-/** Loop devices are somebody else's files. */
+/** Loop devices are skipped: their I/O goes to files on other devices. */
 const LOOP = /^7:/;
 
 type Disk = { -readonly [K in keyof InstanceFigures['disks'][number]]: InstanceFigures['disks'][number][K] };
@@ -189,7 +189,7 @@ export async function filesystemsOf(instance: MeasuredInstance, host: HostFigure
         };
         return [{ device: mount?.source ?? '', type: mount?.type ?? '', mountpoint, ...figures }];
       } catch (error) {
-        // Unmounted or gone since: there is nothing to tell about it.
+        // The file system was unmounted or removed, so there is nothing to report.
         if (['ENOENT', 'ENOTDIR', 'EACCES', 'ESTALE'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
         throw error;
       }

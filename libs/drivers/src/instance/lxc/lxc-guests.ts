@@ -17,10 +17,10 @@ export function namespaceOf(init: ProcessIdentity): string {
 }
 
 /**
- * The container a connection comes from, by the pid namespaces around the process that made it: nobody can leave those.
- * Names and command lines of processes prove nothing, and neither do control groups.
+ * Identifies the container of a connection by the PID namespaces of its process, which a process cannot leave. Process names, command lines
+ * and cgroups prove nothing.
  *
- * Containers that share a namespace (`raw.lxc` can say so) cannot be told apart: then it is none of them.
+ * Containers that share a namespace through `raw.lxc` cannot be told apart, so none of them is returned.
  */
 export function findGuest(connection: Socket, containers: Iterable<RunningContainer>): Guest | undefined {
   const peer = peerProcess(connection);
@@ -28,7 +28,7 @@ export function findGuest(connection: Socket, containers: Iterable<RunningContai
   const [container, another] = [...containers].filter(({ pidNamespace }) => peer.pidNamespaces.includes(pidNamespace));
   if (container === undefined || another !== undefined) return undefined;
   const { init } = container.record;
-  // Of an ended container the number of its namespace may be another's by now.
+  // The namespace number of a stopped container may have been reused.
   if (!isRunning(init)) return undefined;
   return { instanceId: container.id, initPid: init.pid, isRoot: peer.uid === rootUid(init.pid) };
 }

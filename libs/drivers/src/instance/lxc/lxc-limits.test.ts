@@ -12,7 +12,7 @@ function host(version: CgroupVersion): LimitHost {
 const written = (config: Record<string, string>, version: CgroupVersion): string[] =>
   cgroupSettings(config, host(version)).map(({ file, value }) => `${file}=${value}`);
 
-describe('limits as control group values', () => {
+describe('limits as cgroup values', () => {
   test.each<[Record<string, string>, string[], string[]]>([
     [{}, [], []],
     [
@@ -43,7 +43,7 @@ describe('limits as control group values', () => {
     expect(written(config, 'v2')).toEqual(v2);
   });
 
-  test('what the host has no controller for is left out', () => {
+  test('limits without a controller on the host are left out', () => {
     const bare: LimitHost = { cgroups: { controllers: new Map(), swapAccounting: false, diskWeights: false }, memoryBytes: GiB };
     expect(cgroupSettings({ 'limits.memory': '1GiB', 'limits.processes': '5', 'limits.cpu.priority': '1' }, bare)).toEqual([]);
   });
@@ -58,7 +58,7 @@ describe('live changes', () => {
   const changes = (before: Record<string, string>, after: Record<string, string>, version: CgroupVersion = 'v1'): string[] =>
     changedSettings(before, after, host(version)).map(({ file, value }) => `${file}=${value}`);
 
-  test('nothing that matters changed', () => {
+  test('a change of unrelated keys writes nothing', () => {
     expect(changes({ 'limits.memory': '1GiB', 'user.a': '1' }, { 'limits.memory': '1024MiB' })).toEqual([]);
   });
 

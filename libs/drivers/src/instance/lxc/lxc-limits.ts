@@ -3,7 +3,7 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import type { CgroupLayout } from '../../host/cgroup.js';
 
-/** One value of one control group file. */
+/** One value of one cgroup file. */
 export interface CgroupSetting {
   readonly controller: string;
   readonly file: string;
@@ -20,8 +20,8 @@ type Config = Readonly<Record<string, string>>;
 const isFalse = (value: string | undefined): boolean => /^(false|0|no|off)$/i.test(value ?? '');
 
 /**
- * The `limits.*` keys as control group values for this host's layout; what the host has no controller for is left out,
- * as the stock daemon does. Order matters: a memory limit comes before the limit that includes swap.
+ * Turns the `limits.*` keys into cgroup values for this host. As in Incus, limits without a controller are left out. Order matters: a
+ * memory limit comes before the limit that includes swap.
  * @throws Fault `invalid` for values that do not parse.
  */
 export function cgroupSettings(config: Config, host: LimitHost): CgroupSetting[] {
@@ -93,7 +93,7 @@ function diskSettings(config: Config, host: LimitHost): CgroupSetting[] {
   return [{ controller: 'io', file: 'io.weight', value: String(weight) }];
 }
 
-/** Sizes of huge pages as keys have them and as files have them: the same. */
+/** Huge page sizes, which are spelled the same in keys and in cgroup files. */
 const HUGE_PAGE_SIZES = ['64KB', '1MB', '2MB', '1GB'];
 
 function hugePageSettings(config: Config, host: LimitHost): CgroupSetting[] {

@@ -57,9 +57,9 @@ export function filesOf(paths: LxcPaths, key: string): InstanceFiles {
 const START_WAIT_MS = 60_000;
 
 /**
- * Another daemon on this machine that has an instance of the same name and ends it removes the control group that LXC has just
- * made for ours: LXC knows them by name alone. So often it is tried again. The kernel says ENOENT if the group was gone before
- * LXC opened its file, and ENODEV if it went after that.
+ * How often a start is tried. LXC names cgroups after the instance, so a second daemon on this host that stops an instance of the same name
+ * removes the cgroup that LXC has just created for ours. The kernel reports ENOENT if the cgroup was gone before LXC opened its file, and
+ * ENODEV if it was removed after that.
  */
 const TRIES_MAX = 5;
 const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter cgroup/;
@@ -100,7 +100,7 @@ async function tryToStart(
   await writeFile(files.config, renderLxcConfig(input), { mode: 0o640 });
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
-  // Never cut short by an abort: what it has forked would go on and start the container all the same.
+  // An abort does not kill the tool: its forked children would still start the container.
   const { exitCode, stderr } = await run([...tool], { env, timeoutMs: START_WAIT_MS });
   if (exitCode === 0) return undefined;
   // What goes wrong before there is a log, such as a configuration that does not parse, is only on stderr.
@@ -124,7 +124,7 @@ async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<Insta
   ]);
   const profile = seccompProfile(spec.config, spec.architecture);
   await Promise.all([
-    // Of the last run: must not be taken for this one's.
+    // Files of the previous run must not be mistaken for those of this run.
     rm(join(files.dir, 'init'), { force: true }),
     rm(join(files.dir, 'fenced'), { force: true }),
     spec.leaseEpoch === undefined ? rm(join(files.dir, 'leased'), { force: true }) : writeFile(join(files.dir, 'leased'), spec.leaseEpoch),

@@ -16,7 +16,7 @@ function layout(version: 'v1' | 'v2', names: readonly string[]): CgroupLayout {
   return { kind, controllers, unified: '/cg', legacyMounts: new Map(), swapAccounting: true, diskWeights: true };
 }
 
-describe('where figures are', () => {
+describe('paths of cgroup files', () => {
   test('version 1: one directory per controller', () => {
     const groups: ContainerGroups = {
       legacy: new Map(['cpuacct', 'memory', 'pids'].map((name) => [name, `/cg/${name}/c`])),
@@ -78,7 +78,7 @@ describe('figures', () => {
     expect(memoryState(from(figures), GiB)).toEqual(expected);
   });
 
-  test('start time', () => {
+  test('the start time is computed from clock ticks since boot', () => {
     expect(startedAt('12345', Date.UTC(2024, 0, 1))).toBe('2024-01-01T00:02:03.450Z');
   });
 });

@@ -92,8 +92,8 @@ export function memoryState(figures: Figures, hostBytes: number): InstanceState[
 export const processCount = (figures: Figures): number => Number(figures('pids.current') ?? '1');
 
 /**
- * Interfaces as the contract has them.
- * @param hostNames Names of the host's interfaces by index: the other ends of pairs.
+ * The network interfaces in the format of the API.
+ * @param hostNames The names of the host's interfaces by index, to find the peer of a veth.
  */
 export function networkState(
   interfaces: Readonly<Record<string, AgentInterface>>,

@@ -76,11 +76,11 @@ const GROUPS_WAIT_MS = 2_000;
 const GROUPS_POLL_MS = 5;
 
 /**
- * System containers on the distribution's LXC, through its tools.
+ * Runs system containers with the command-line tools of the distribution's LXC.
  *
- * 1. A container's monitor process (`[lxc monitor]`) belongs to no one: it outlives the daemon.
- * 2. The end of a container is the end of its monitor, which the agent watches; the hook only adds how it ended.
- * 3. Numbers of processes are never used without their start times.
+ * 1. A container's monitor process (`[lxc monitor]`) is detached, and outlives the daemon.
+ * 2. A container has stopped when its monitor exits, which the agent watches. The stop hook only reports how it stopped.
+ * 3. A PID is never used without the start time of its process.
  */
 export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, GuestRecognizing {
   readonly type = 'container';
@@ -126,7 +126,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     await this.hooks.close();
   }
 
-  /** LXC itself says: its tools refuse to load a file with a key they do not know. */
+  /** Lets LXC validate the text: its tools refuse to load a file with an unknown key. */
   async rawConfigError(text: string): Promise<string | undefined> {
     const folder = await mkdtemp(join(tmpdir(), 'incus-raw-lxc-'));
     try {
@@ -140,7 +140,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   }
 
   async start(spec: ContainerSpec, signal: AbortSignal): Promise<InstanceHandle> {
-    // It may have been started, or have died, since the daemon looked.
+    // lxcfs may have started or died since the last check.
     const facts = { ...this.host(), lxcfs: await findLxcfs() };
     if ((await this.find(spec)) !== undefined) throw conflict('The instance is already running');
     checkImageRequirements(spec, facts.cgroups.kind);
@@ -171,7 +171,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     }
   }
 
-  /** LXC says of a file system that cannot map owners only that an argument is invalid. */
+  /** For a file system without idmapped mounts, LXC reports only an invalid argument. This finds the real reason. */
   private async plainReason(spec: ContainerSpec, error: unknown): Promise<unknown> {
     if (spec.privileged) return error;
     // A best-effort probe: if it fails, the error of the start is reported as it is.
@@ -196,7 +196,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       if (await this.isFrozen(spec)) await this.unfreeze(spec);
       if (isRunning(init)) process.kill(init.pid, signal);
     } catch (error) {
-      // It ended by itself: what was asked for has happened.
+      // The container stopped by itself, which is the requested result.
       if (isRunning(init)) throw error;
     }
   }
@@ -260,7 +260,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     };
   }
 
-  /** Files of all containers in one question each to the agent, those of the host once. */
+  /** Sends one request to the agent for each container, and reads the host's files once. */
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     const { cgroups, memoryBytes, onlineCpus } = this.host();
     const host = await readHostFigures(memoryBytes, onlineCpus.length);
@@ -326,7 +326,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       filterCache,
     };
     return execInside(place, request).catch((error: unknown) => {
-      // Whatever the sidecar stumbled over then, this is why.
+      // This is the real cause, whatever error the sidecar reported.
       if (!isRunning(record.init)) throw notRunning(error);
       throw error;
     });
@@ -347,7 +347,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
 
   async openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
     const found = handle === undefined ? undefined : await this.find(spec);
-    // Ended a moment ago: from then on its files are those on disk.
+    // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
     return serveFiles(this.paths.sidecarPath, container, spec.rootfsPath, this.fileServers);
   }
@@ -386,7 +386,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     return container;
   }
 
-  /** From here on the container's end is reported. */
+  /** Starts watching a container, so that its stop is reported. */
   private async adopt(ref: InstanceRef, record: RunRecord): Promise<RunningContainer> {
     const [groups, monitorGroups] = await Promise.all([this.groupsOf(record.init), this.groupsOf(record.monitor)]);
     const cpus = await this.givenCpus(groups);
@@ -412,7 +412,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     return container;
   }
 
-  /** Of a process that is gone already: none. */
+  /** A process that has exited has no cgroups. */
   private async groupsOf({ pid }: ProcessIdentity): Promise<ContainerGroups> {
     const text = await ifPresent(readFile(`/proc/${pid}/cgroup`, 'utf8')).catch((error: NodeJS.ErrnoException) => {
       // It ended between the opening and the reading.
@@ -436,7 +436,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       this.events?.stopped({ key: container.key, id: container.id }, isFenced ? 'fenced' : (container.target ?? 'stop'));
   }
 
-  /** What a monitor leaves behind that was killed, or whose start failed; otherwise there is nothing left to do. */
+  /** Cleans up after a monitor that was killed, or whose start failed. After a normal stop there is nothing to do. */
   private async cleanUpAfterMonitor({ record, groups, monitorGroups, target }: RunningContainer): Promise<void> {
     if (target === undefined) {
       signalProcess(record.init, 'SIGKILL');
@@ -444,7 +444,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     }
     // Only groups LXC made for this container: a path would be the host's own if a process had never been moved.
     const dirs = [...allDirs(groups), ...allDirs(monitorGroups)].filter((dir) => /\/lxc\.(payload|monitor)\./.test(dir));
-    // One that cannot be removed is in nobody's way: LXC takes another name next time.
+    // A cgroup that cannot be removed blocks nothing: LXC uses a different name at the next start.
     await Promise.all(dirs.map((dir) => removeGroup(dir).catch(() => false)));
   }
 
@@ -507,7 +507,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     return onlineCpus.every((cpu) => cpus.includes(cpu)) ? undefined : cpus;
   }
 
-  /** After a failed or aborted start: nothing of it stays. */
+  /** Removes everything that a failed or aborted start has created. */
   private async abandon(spec: ContainerSpec): Promise<void> {
     const container = await this.find(spec);
     if (container === undefined) {
@@ -522,7 +522,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     await this.removeHostSide(spec);
   }
 
-  /** What a start sets up besides LXC. The records of it go last; where there are none there is nothing of it. */
+  /** Removes what a start sets up besides LXC. The records go last; without records, nothing was set up. */
   private async removeHostSide(ref: Pick<InstanceRef, 'key'>): Promise<void> {
     const records = join(this.paths.runDir, ref.key);
     const isRecorded = isThere(records);
@@ -541,7 +541,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
 
   private async killInit(container: RunningContainer): Promise<void> {
     signalProcess(container.record.init, 'SIGKILL');
-    // Version 1 delivers even this signal only to thawed processes.
+    // cgroup 1 delivers even SIGKILL only to thawed processes.
     const freezer = container.groups.legacy.get('freezer');
     if (freezer !== undefined) await writeGroup(freezer, 'freezer.state', 'THAWED').catch(ignoreGone);
   }
@@ -554,7 +554,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     else throw new Fault('internal', 'The host has no freezer');
     for (const deadline = Date.now() + FREEZE_WAIT_MS; (await this.isFrozen(container)) !== frozen; await pause(FREEZE_POLL_MS)) {
       if (Date.now() <= deadline) continue;
-      // A freeze that comes late would stop an instance that everybody believes to run.
+      // A freeze that completes later would halt an instance that the daemon reports as running.
       if (frozen && v1) await writeGroup(legacy, 'freezer.state', 'THAWED');
       else if (frozen && container.groups.unified !== undefined) await writeGroup(container.groups.unified, 'cgroup.freeze', '0');
       throw new Fault('internal', `Failed to ${frozen ? 'freeze' : 'unfreeze'} the instance in time`);
@@ -562,17 +562,17 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   }
 }
 
-/** For the few files of an instance; @throws what keeps it from being told. */
+/** Synchronous, because an instance has few files. @throws any error except ENOENT */
 const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 
-/** In the words of the contract. */
+/** The message is that of Incus. */
 const notRunning = (cause?: unknown): Fault => new Fault('invalid', 'Instance is not running', {}, { cause });
 
 const allDirs = (groups: ContainerGroups): string[] => [
   ...new Set([...groups.legacy.values(), ...(groups.unified === undefined ? [] : [groups.unified])]),
 ];
 
-/** The group may be gone already: then there is nothing left to hold back. */
+/** Ignores the error for a cgroup that was removed already. */
 function ignoreGone(error: unknown): void {
   const cause = error instanceof Fault ? error.cause : error;
   const { code } = cause as NodeJS.ErrnoException;

@@ -10,7 +10,7 @@ import { nodeMountOf, withShadows } from '../spec/device-node.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode } from '../spec/made-source.js';
 
-/** What is made on the host for the mounts of instances, in a directory for each below `devices`. */
+/** Creates the sources of mounts on the host, in a directory for each instance below `devices`. */
 export class MadeSources {
   constructor(
     private readonly devicesDir: string,
@@ -33,7 +33,7 @@ export class MadeSources {
     throw new Fault('invalid', `Failed to start device "${device}": ${result.stderr.trim()}`);
   }
 
-  /** After the mount, which goes on without what was there only for its sake. */
+  /** Call after the mount: removes the staging mount, which it no longer needs. */
   async mounted({ source, made }: MountSpec): Promise<void> {
     if (made !== undefined && made.kind !== 'node') await unstage(source);
   }
@@ -45,20 +45,20 @@ export class MadeSources {
   }
 
   /**
-   * A running instance's mounts, with the device files it really has: a daemon that comes later does not know what came and
-   * went meanwhile.
+   * The mounts of a running container, with the device nodes that it really has. A restarted daemon does not know which were hotplugged or
+   * removed.
    */
   async withPresent(key: string, mounts: readonly MountSpec[]): Promise<MountSpec[]> {
     return [...mounts.filter(({ made }) => made?.kind !== 'node'), ...withShadows(await madeNodes(join(this.devicesDir, key)))];
   }
 
-  /** The instance has ended. Safe to repeat. */
+  /** Call when the container has stopped. Safe to repeat. */
   async removeAll(key: string): Promise<void> {
     const directory = join(this.devicesDir, key);
     if (lstatSync(directory, { throwIfNoEntry: false }) === undefined) return;
     const names = await namesIn(directory);
     if (names.length > 0) await unmountBelow(directory);
-    // One by one and never what is in them: it would be somebody's data, were it still mounted.
+    // Never remove recursively: a directory that is still mounted holds user data.
     for (const name of names) {
       const path = join(directory, name);
       await ((await lstat(path)).isDirectory() ? rmdir(path) : rm(path, { force: true }));
@@ -67,7 +67,7 @@ export class MadeSources {
   }
 }
 
-/** Device files that an instance has. @param directory Its own, where they are made. */
+/** The device nodes that a container has. @param directory The instance's directory in which they are created. */
 export async function madeNodes(directory: string): Promise<MountSpec[]> {
   const nodes = (await namesIn(directory)).map(async (name) => {
     const node = await nodeAt(join(directory, name));

@@ -35,12 +35,12 @@ describe('targets of mounts', () => {
     ['/gone', '/no/where'],
   ])('%s is %s', (target, expected) => expect(of(target)).toBe(expected));
 
-  test('the root itself, and links in a circle, are refused', () => {
+  test('the root directory and link loops are refused', () => {
     expect(() => of('/up')).toThrow('Path "/up" of device "d" leads to the root of the instance');
     expect(() => of('/loop/x')).toThrow('too many levels of symbolic links');
   });
 
-  test('what another mount covers does not count', () => {
+  test('a link that an earlier mount covers is not followed', () => {
     const mounts = ['/lib', '/lib/far/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
     expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
   });

@@ -9,22 +9,22 @@ export interface Helper {
 
 /** What the driver knows about a container while it runs. Nothing of it is needed to find the container again. */
 export interface RunningContainer {
-  /** Another one when its row was made anew while it ran. */
+  /** Changes if the instance's row is recreated while the container runs. */
   id: number;
   readonly key: string;
   readonly record: RunRecord;
-  /** Of its init process; empty when that had ended before anybody looked. */
+  /** The PID namespace of its init process; empty if that exited before it was read. */
   readonly pidNamespace: string;
   readonly groups: ContainerGroups;
-  /** Of its monitor, which LXC keeps apart. */
+  /** The cgroups of its monitor, which LXC keeps separate. */
   readonly monitorGroups: ContainerGroups;
-  /** How it is ending, once its hook said so. */
+  /** How the container stops, once its hook has reported that. */
   target: StopTarget | undefined;
   /** CPUs given to it, for balancing; undefined when it may use all. */
   cpus: readonly number[] | undefined;
   /** Helper processes inside its namespaces that must not outlive it, such as file servers. */
   readonly helpers: Set<Helper>;
-  /** A start that failed is cleaned up without a word: the daemon never saw the container run. */
+  /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */
   silent: boolean;
   /** Resolves when its processes are gone. */
   readonly ended: Promise<void>;

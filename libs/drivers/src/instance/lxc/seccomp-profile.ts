@@ -16,7 +16,7 @@ const X32_CALLS = ['stub_x32_rt_sigreturn', 'stub_x32_execve', 'stub_x32_execvea
 const ENOSYS = 38;
 
 /**
- * The system call policy of a container in LXC's format (version 2), or undefined when it has none.
+ * The seccomp policy of a container in LXC's format (version 2), or undefined if it has none.
  * `security.syscalls.intercept.*` is not part of it: interception needs a supervisor that answers.
  */
 export function seccompProfile(config: Config, architecture: string): string | undefined {

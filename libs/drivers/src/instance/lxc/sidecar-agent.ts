@@ -116,14 +116,14 @@ export class SidecarAgent {
   }
 
   private lose(agent: RunningProcess, openedAt: number): void {
-    // It may still run where only its end can no longer be told.
+    // The process may still run, although its exit can no longer be reported.
     agent.stdin.end();
     if (this.running !== agent) return;
     this.running = undefined;
     this.failQuestions();
     const restart = (): void => {
       if (this.closed) return;
-      // Until it is back, every question to it fails and reports that.
+      // Until the agent is restarted, every request to it fails with an error.
       this.open().catch(() => setTimeout(restart, RESTART_PAUSE_MS).unref());
     };
     setTimeout(restart, performance.now() - openedAt < RESTART_PAUSE_MS ? RESTART_PAUSE_MS : 0).unref();

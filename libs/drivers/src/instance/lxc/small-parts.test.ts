@@ -35,17 +35,17 @@ describe('halt signal', () => {
   });
 });
 
-describe('what images require', () => {
+describe('image requirements', () => {
   const check =
     (privileged: boolean, config: Record<string, string>, kind: 'unified' | 'hybrid' = 'unified') =>
     () =>
       checkImageRequirements({ privileged, config }, kind);
-  test('is refused when missing', () => {
+  test('a container that does not meet a requirement is refused', () => {
     expect(check(true, { 'image.requirements.privileged': 'false' })).toThrow('incompatible with privileged containers');
     expect(check(false, { 'image.requirements.nesting': 'true' })).toThrow('Please set security.nesting=true');
     expect(check(false, { 'image.requirements.cgroup': 'v1' })).toThrow('CGroupV1');
   });
-  test('is no obstacle otherwise', () => {
+  test('a container that meets the requirements is accepted', () => {
     expect(check(false, { 'image.requirements.privileged': 'false' })).not.toThrow();
     expect(check(false, { 'image.requirements.privileged': 'true' })).not.toThrow();
     expect(check(true, { 'image.requirements.nesting': 'true', 'security.nesting': 'true' })).not.toThrow();
@@ -71,7 +71,7 @@ describe('CPU assignment', () => {
 });
 
 describe('reasons in logs', () => {
-  test('errors of LXC without where in LXC they happened', () => {
+  test('LXC errors are reported without their source location', () => {
     const log = [
       'lxc-start c1 20261122023945.881 WARN     cgfsng - ../src/lxc/cgroups/cgfsng.c:fchowmodat:1619 - No such file or directory - x',
       'lxc-start c1 20261122023945.881 ERROR    network - ../src/lxc/network.c:f:12 - No such file or directory - Failed to attach',
@@ -80,13 +80,13 @@ describe('reasons in logs', () => {
     expect(errorsIn(log)).toEqual(['network: No such file or directory - Failed to attach', 'start: Failed']);
   });
 
-  test('errors of the tool before there is a log', () => {
+  test('errors on stderr are reported when there is no log yet', () => {
     const said = 'lxc-start: c1: ../src/lxc/confile.c: parse_line: 3060 Invalid argument - Unsupported config key "lxc.foo"\n';
     expect(toolErrorsIn(said)).toEqual(['Invalid argument - Unsupported config key "lxc.foo"']);
   });
 });
 
-describe('system call policy', () => {
+describe('seccomp policy', () => {
   test('the default denies what reaches the kernel itself', () => {
     expect(seccompProfile({}, 'x86_64')).toBe(
       '2\ndenylist\n[all]\nreject_force_umount\n[all]\nkexec_load errno 38\nopen_by_handle_at errno 38\ninit_module errno 38\n' +
@@ -103,7 +103,7 @@ describe('system call policy', () => {
     expect(seccompProfile(config, 'x86_64')).toBe(expected);
   });
 
-  test('foreign ABIs can be taken away', () => {
+  test('system calls of foreign ABIs can be denied', () => {
     expect(seccompProfile({ 'security.syscalls.deny_compat': 'true' }, 'x86_64')).toContain('[x86_64]\ncompat_sys_rt_sigaction errno 38\n');
   });
 });
@@ -117,14 +117,14 @@ describe('device changes', () => {
     ...{ device: 'eth0', kind: 'bridged', name: 'eth0', hostName: 'v', hwaddr: 'aa', parent: 'br0', mtu: undefined, routes: [] },
   };
 
-  test('nested mounts come off before what they are on', () => {
+  test('nested mounts are removed before their parents', () => {
     const before = [mount('a', '/mnt'), mount('b', '/mnt/deep/er'), mount('c', '/opt')];
     const { removed, added } = mountChanges(before, [mount('c', '/opt'), mount('a', '/mnt', { readonly: true })]);
     expect(removed.map(({ device }) => device)).toEqual(['b', 'a']);
     expect(added.map(({ device }) => device)).toEqual(['a']);
   });
 
-  test('a bridge, MTU or route changes the interface; another address replaces it', () => {
+  test('a new bridge, MTU or route changes a NIC in place, and a new MAC address replaces it', () => {
     expect(nicChanges([nic], [{ ...nic, parent: 'br1' }])).toMatchObject({ removed: [], added: [], adjusted: [[nic, { parent: 'br1' }]] });
     expect(nicChanges([nic], [{ ...nic, hwaddr: 'bb' }])).toMatchObject({ removed: [nic], added: [{ hwaddr: 'bb' }], adjusted: [] });
     expect(nicChanges([nic], [{ ...nic }])).toEqual({ removed: [], added: [], adjusted: [] });

@@ -9,7 +9,7 @@ import { acceptRaKey } from '../../host/forwarding.js';
 import { ipBatch } from '../../host/ip.js';
 import { hasHostSide } from '../spec/device-changes.js';
 
-/** Lines for `ip -batch` that put a new host side where it belongs. */
+/** Lines for `ip -batch` that set up the host side of a new NIC. */
 export function placingLines(nic: NicSpec): string[] {
   return [
     ...(nic.parent === undefined ? [] : [`link set ${nic.hostName} master ${nic.parent}`]),
@@ -47,9 +47,9 @@ const portLine = ({ hostName, isolated, hairpin }: NicSpec): string =>
   `link set ${hostName} type bridge_slave isolated ${isolated === true ? 'on' : 'off'} hairpin ${hairpin === true ? 'on' : 'off'}`;
 
 /**
- * What a new host side needs besides its place: VLANs of its bridge, or routes to its addresses. For a shell, which runs it before
- * the instance does. Every word of it has been checked: none has a meaning for a shell.
- * @throws Fault `invalid` where the kernel has no VLANs on bridges
+ * Shell commands that give a new host side its bridge VLANs or the routes to its addresses. They run before the instance does. Every word
+ * is validated, so none contains shell syntax.
+ * @throws Fault `invalid` if the kernel has no VLAN filtering for bridges
  */
 export async function hostCommands(nic: NicSpec): Promise<string[]> {
   const families = new Set((nic.routed?.addresses ?? []).map(familyOf));

@@ -4,13 +4,13 @@ import { quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
 import type { NicSpec } from '../spec/nic.js';
 
-/** The kernel removes the veth pair of a container that has just ended a moment later, in milliseconds. */
+/** How long the kernel may take to remove the veth pair of a container that has just stopped, in milliseconds. */
 export const LINGER_MS = 2_000;
 export const POLL_MS = 25;
 
 /**
- * The host sides of NICs are removed by name, also after a failed start. So a name must be free before anything is noted or made
- * under it, or that would remove an interface of the host or of another instance.
+ * The host side of a NIC is removed by name, also after a failed start. So the name must be free before it is recorded or used, or the
+ * cleanup would remove an interface of the host or of a different instance.
  * @param present The NICs that the instance has now.
  * @throws Fault `conflict`
  */

@@ -22,7 +22,7 @@ import {
   type TakenInterface,
 } from './taken-interface.js';
 
-/** What an interface has on the host that does not go with it: firewall rules, and routes through its bridge. */
+/** The host state of a NIC that outlives its interface, such as firewall rules and routes through its bridge. */
 interface Trace {
   readonly device: string;
   readonly hasRules: boolean;
@@ -30,16 +30,16 @@ interface Trace {
   readonly routes: readonly string[];
   /** Port of Open vSwitch, and the address of its database. */
   readonly port?: { readonly name: string; readonly openVSwitch: string };
-  /** What it may send from. */
+  /** The source addresses that the NIC may use. */
   readonly hasSources?: boolean;
-  /** A VLAN that it needs. */
+  /** The VLAN interface that is its parent. */
   readonly vlan?: string | undefined;
-  /** An interface of the host that the instance has, with its name there. */
+  /** A host interface that was moved into the instance, with its name inside. */
   readonly taken?: TakenInterface | undefined;
   readonly inner?: string;
-  /** What its card did with it before. */
+  /** The settings of the virtual function before the instance got it. */
   readonly settings?: FunctionSettings | undefined;
-  /** Addresses that the host answers for. */
+  /** Proxy ARP and NDP entries. */
   readonly proxied?: readonly Proxied[];
 }
 
@@ -62,14 +62,13 @@ const routesOf = (traces: readonly Trace[]): Set<string> => new Set(traces.flatM
 const hasRules = ({ rules }: NicSpec): boolean => rules !== undefined && rules !== NO_NIC_RULES;
 
 /**
- * Rules and routes on the host for the interfaces of one container.
+ * Manages the firewall rules and routes on the host for the NICs of one instance.
  *
- * What there is stands in its run folder before it is made, so that it is removed with the container whoever ends it, also
- * by a daemon that did not start it.
+ * Each of them is recorded in the run directory before it is created, so any daemon can remove it when the instance stops.
  */
 export class NicHostSide {
   private readonly file: string;
-  /** Its network, kept while it has interfaces of the host. */
+  /** A file that keeps the network namespace alive while it holds interfaces of the host. */
   private readonly network: string;
 
   constructor(
@@ -80,21 +79,21 @@ export class NicHostSide {
     this.network = join(runDir, key, 'network');
   }
 
-  /** Before the interfaces exist: none of them ever passes a packet without its rules. The caller binds ports of OVN. */
+  /** Call before the interfaces exist, so that no packet passes without its rules. The caller binds OVN ports. */
   async prepare(nics: readonly NicSpec[]): Promise<void> {
     await this.note(nics);
     for (const nic of nics) await this.appear(nic);
-    // Now there is something to be described.
+    // Record again, now that the interfaces can be described.
     if (nics.some((nic) => nic.kind === 'physical' && nic.parentVlan !== undefined)) await this.note(nics);
   }
 
-  /** The instance runs. */
+  /** Call when the instance runs. */
   async started(nics: readonly NicSpec[], pid: number): Promise<void> {
     if (nics.some(({ kind }) => kind === 'physical')) await holdNetwork(pid, this.network);
     for (const nic of nics) await confirmLink(nic);
   }
 
-  /** What a new interface finds on the host. */
+  /** Creates what a new NIC needs on the host. */
   private async appear(nic: NicSpec): Promise<void> {
     if (nic.parentVlan !== undefined) await requireVlan(nic.parentVlan);
     if (nic.kind === 'ipvlan') await requireIpvlan(nic);
@@ -112,7 +111,7 @@ export class NicHostSide {
     await answerFor(proxiedBy(nic));
   }
 
-  /** Notes what there may be: while a change is under way, what was and what is to be. */
+  /** Records everything that may exist. During an update, pass both the old and the new NICs. */
   async note(nics: readonly NicSpec[]): Promise<void> {
     const noted = await this.traces();
     const known = new Map(noted.map((trace) => [trace.device, trace]));
@@ -154,7 +153,7 @@ export class NicHostSide {
     if (after !== undefined) await bindPort(after);
   }
 
-  /** Safe to repeat, and where there was nothing. */
+  /** Safe to repeat, also if nothing was set up. */
   async clear(): Promise<void> {
     const traces = await this.traces();
     await this.forget(traces);
@@ -192,10 +191,10 @@ export class NicHostSide {
   }
 }
 
-/** What the instance may call itself towards the host. */
+/** The source addresses that the host accepts from the instance. */
 const sourcesOf = ({ routed }: NicSpec): string[] => (routed === undefined ? [] : [...routed.addresses.map(single), ...routed.routes]);
 
-/** LXC would only say that it cannot make the interface. @throws Fault `internal` naming the kernel module */
+/** LXC would only report that it cannot create the interface. @throws Fault `internal` naming the kernel module */
 async function requireIpvlan({ parent = '', mode = 'l3s' }: NicSpec): Promise<void> {
   const trial = `ipv${process.pid}`;
   await addLinks([`link add link ${parent} name ${trial} type ipvlan mode ${mode}`, `link delete ${trial}`]);

@@ -9,21 +9,21 @@ import { NFT_TABLE } from '../../network/firewall/nft-network.js';
 import type { NicLimitValues, NicSpec } from '../spec/nic.js';
 import { unlessMissing } from '../../network/links/link-files.js';
 
-/** More than this at once is dropped, as a part of what may pass in a second. */
+/** The burst size, as a fraction of the traffic of one second. Larger bursts are dropped. */
 const BURST_PART = 40;
 
-/** What the kernel gives a new interface. */
+/** The kernel's default for a new interface. */
 const QUEUE_LENGTH = 1000;
 
-/** Limits of network cards, set at their host side; the interface takes all but the priority with it when it goes. */
+/** Sets the traffic limits of NICs on their host side. All of them except the priority disappear with the interface. */
 export class NicLimits {
-  /** @param key The instance's. */
+  /** @param key The key of the instance. */
   constructor(
     private readonly runDir: string,
     private readonly key: string,
   ) {}
 
-  /** Replaces the limits the interface had, or changes none of them. @throws Fault `internal`, also for what the kernel cannot do */
+  /** Replaces all limits of a NIC, or none. @throws Fault `internal`, also if the kernel lacks a feature */
   async set(nic: NicSpec, before: NicSpec | undefined): Promise<void> {
     const [limits, had] = [nic.limits ?? {}, before?.limits ?? {}];
     await Undo.run(async (undo) => {
@@ -39,13 +39,13 @@ export class NicLimits {
     });
   }
 
-  /** The instance has ended. */
+  /** Call when the instance has stopped. */
   async end(): Promise<void> {
     const names = (await unlessMissing(readdir(join(this.runDir, this.key)))) ?? [];
     for (const name of names) if (name.startsWith('netprio.')) await this.removePriority(name.slice('netprio.'.length));
   }
 
-  /** Into the instance is out of the host's interface: what is too much waits in a queue. */
+  /** Ingress of the instance is egress of the host side, so excess packets can be queued. */
   private async setIngress({ device, hostName }: NicSpec, bits: number | undefined): Promise<void> {
     const what = `limits.ingress of device "${device}"`;
     await dropQueue(what, hostName, 'htb', 'root');
@@ -55,7 +55,7 @@ export class NicLimits {
     await tc(what, 'filter', 'add', 'dev', hostName, 'parent', '1:0', 'protocol', 'all', 'u32', 'match', 'u32', '0', '0', 'flowid', '1:1');
   }
 
-  /** Out of the instance: nothing can make it wait here, so what is too much is dropped. */
+  /** Egress of the instance cannot be queued on the host side, so excess packets are dropped. */
   private async setEgress({ device, hostName }: NicSpec, bits: number | undefined): Promise<void> {
     const what = `limits.egress of device "${device}"`;
     await dropQueue(what, hostName, 'ingress', 'ingress');

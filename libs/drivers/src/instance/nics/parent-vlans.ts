@@ -5,16 +5,16 @@ import { ipBatch } from '../../host/ip.js';
 import { linkAttribute, unlessMissing } from '../../network/links/link-files.js';
 import { createVlan, requireSameVlan, type VlanLink } from '../../network/links/vlan-links.js';
 
-/** Stands with the interface in the kernel, so that it is gone with it. */
+/** The mark is stored on the interface in the kernel, so it disappears with it. */
 const MARK = 'made-for-instances';
 
-/** Makes the VLAN unless the host has it. @throws Fault `internal`, also for a kernel without VLANs */
+/** Creates the VLAN interface unless it exists. @throws Fault `internal`, also for a kernel without VLANs */
 export async function requireVlan(link: VlanLink): Promise<void> {
   if (existsSync(`/sys/class/net/${link.name}`)) await requireSameVlan(link);
   else await createVlan(link, MARK);
 }
 
-/** Removes a VLAN that was made for instances, once no other instance has an interface on it. */
+/** Removes a VLAN interface that was created for instances, once no other instance has a NIC on it. */
 export async function releaseVlan(name: string, runDir: string): Promise<void> {
   if ((await linkAttribute(name, 'ifalias')) !== MARK || (await isUsed(name, runDir))) return;
   await ipBatch([`link delete dev ${name}`]);

@@ -9,7 +9,7 @@ import { contains, networkOf, parseCidr, parseIp } from '../../network/addresses
 import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
-/** An address as a network of its own, unless it names its network. */
+/** Adds the prefix length of a single host to an address that has none. */
 export const single = (address: string): string => (address.includes('/') ? address : `${address}/${familyOf(address) === 4 ? 32 : 128}`);
 
 const tablesFor = ({ tables }: RoutedAddresses, family: 4 | 6): number[] =>
@@ -46,11 +46,11 @@ export const innerLines = (name: string, { addresses, gateways }: RoutedAddresse
   }),
 ];
 
-/** Neighbours get this long to say that an address is theirs, in milliseconds. */
+/** How long to wait for a neighbour that has the address, in milliseconds. */
 const PROBE_MS = 500;
 const POLL_MS = 25;
 
-/** Before the interface exists. @throws Fault `invalid` for a host that does not route, or an address that somebody has */
+/** Call before the interface exists. @throws Fault `invalid` if the host does not forward packets, or an address is in use */
 export async function prepareUplink({ addresses, uplink, probed }: RoutedAddresses): Promise<void> {
   if (uplink === undefined) return;
   const proxied = addresses.map((address) => ({ address, family: familyOf(address), dev: answeringLink(address, uplink) }));
@@ -81,7 +81,7 @@ interface ShownNeighbour {
   readonly state?: readonly string[];
 }
 
-/** Lets the kernel look for a neighbour with the address. */
+/** Probes for a neighbour with the address by ARP or NDP. */
 async function requireUnused(address: string, uplink: string): Promise<void> {
   const look = async () => (await ipShow([`neigh show to ${address} dev ${uplink}`]))[0]?.[0] as ShownNeighbour | undefined;
   const inUse = invalid(`IP address ${quote(address)} in use on parent network ${quote(uplink)}`);
@@ -130,7 +130,7 @@ const awayRoutes = (proxied: readonly Proxied[]): string[] =>
     .filter(({ isShared }) => isShared === true)
     .flatMap(({ address, tables }) => (tables ?? ['main']).map((table) => `${single(address)} dev lo table ${table}`));
 
-/** The host answers on its interfaces for addresses of instances behind it. */
+/** Adds proxy ARP and NDP entries for the addresses of instances. */
 export async function answerFor(proxied: readonly Proxied[]): Promise<void> {
   await ipBatch([
     ...awayRoutes(proxied).map((route) => `route replace ${route}`),

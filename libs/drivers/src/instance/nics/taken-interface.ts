@@ -30,13 +30,13 @@ export async function changePortAddress(name: string, address: string): Promise<
   await ipBatch([`link set dev ${name} address ${portAddress(describeInterface(name)?.hwaddr ?? '', address)}`]);
 }
 
-/** @param wanted All of it, or the last 8 bytes: those before are the queue and the subnet. */
+/** @param wanted The whole address, or its last 8 bytes. The bytes before those are the queue pair and the subnet prefix. */
 export const portAddress = (current: string, wanted: string): string =>
   current.slice(0, Math.max(0, current.length - wanted.length)) + wanted;
 
 /**
- * Keeps the network of an instance until `leaveNetwork`, even when all its processes are killed: the kernel would throw some
- * interfaces away with it, and give back others under the name that they had inside.
+ * Keeps the network namespace of an instance alive until `leaveNetwork`, even if all its processes are killed. Otherwise the kernel would
+ * destroy some interfaces, and return others under the name that they had inside.
  */
 export async function holdNetwork(pid: number, file: string): Promise<void> {
   if (await isMounted(file)) return;
@@ -73,7 +73,7 @@ export async function returnInterface(taken: TakenInterface, network: string, in
     const shown = await run(['nsenter', `--net=${network}`, '--', 'ip', '-j', 'link', 'show']);
     const links = shown.exitCode === 0 ? (JSON.parse(shown.stdout) as readonly ShownLink[]) : [];
     const found = links.find((link) => link.ifindex === index) ?? links.find((link) => link.ifname === inner);
-    // Unplugged, or removed by somebody.
+    // It was unplugged or deleted.
     if (found === undefined) return;
     const inside = ['nsenter', `--net=${network}`, '--', 'ip', 'link', 'set', found.ifname] as const;
     await runOk([...inside, 'down']);

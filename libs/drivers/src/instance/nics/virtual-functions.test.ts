@@ -23,7 +23,7 @@ const interfaceFiles = (folder: string, flags: string, port = '0'): Record<strin
   ...{ [`${folder}/flags`]: flags, [`${folder}/dev_port`]: port, [`${folder}/dev_id`]: '0x0' },
 });
 
-test('functions are free that are on the host, down, and of the same port', async () => {
+test('a virtual function is free if it is on the host, down, and belongs to the same port', async () => {
   write({
     ...interfaceFiles('eth1', '0x1003'),
     'eth1/device/sriov_numvfs': '5',
@@ -39,13 +39,13 @@ test('functions are free that are on the host, down, and of the same port', asyn
   expect(await functionId('eth1', 'v2', tree)).toBeUndefined();
 });
 
-test('an interface without functions is refused with the reason', async () => {
+test('a parent without virtual functions is refused with the reason', async () => {
   write({ ...interfaceFiles('eth0', '0x1003'), ...interfaceFiles('eth1', '0x1003'), 'eth1/device/sriov_numvfs': '0' });
   await expect(freeFunctions('eth0', tree)).rejects.toThrow('Parent device "eth0" doesn\'t support SR-IOV');
   await expect(freeFunctions('eth1', tree)).rejects.toThrow('has no virtual functions: write their number to');
 });
 
-test('the card learns an address before it refuses all others', () => {
+test('the MAC address is set before spoof checking is turned on', () => {
   const before = { parent: 'eth1', id: 3, hwaddr: '00:00:00:00:00:00', vlan: 0, isFiltered: true };
   const hwaddr = '10:66:6a:00:00:01';
   const line = (change: string): string => `link set dev eth1 vf 3 ${change}`;

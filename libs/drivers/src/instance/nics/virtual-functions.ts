@@ -7,14 +7,14 @@ import type { VirtualFunctionSpec } from '../spec/nic.js';
 const INTERFACES = '/sys/class/net';
 const IFF_UP = 0x1;
 
-/** Settings of one function, made on the card. */
+/** The settings of one virtual function, which are made on its physical function. */
 export interface FunctionSettings {
   readonly parent: string;
   readonly id: number;
   readonly hwaddr: string;
   readonly vlan: number;
   readonly isFiltered: boolean;
-  /** Undefined: the card does not tell. */
+  /** Undefined if the card does not report it. */
   readonly isTrusted?: boolean | undefined;
 }
 
@@ -42,7 +42,7 @@ export async function freeFunctions(parent: string, tree = new SysTree()): Promi
   return free;
 }
 
-/** Which function of its card an interface is. @returns Undefined when it is not on the host. */
+/** The index of a virtual function on its card. @returns Undefined if the interface is not on the host. */
 export async function functionId(parent: string, name: string, tree = new SysTree()): Promise<number | undefined> {
   const device = `${INTERFACES}/${parent}/device`;
   for (const entry of await tree.list(device)) {
@@ -61,13 +61,13 @@ interface ShownFunction {
   readonly trust?: boolean;
 }
 
-/** @returns Undefined when the interface is not on the host, or its card does not tell. */
+/** @returns Undefined if the interface is not on the host, or its card does not report the settings. */
 export async function functionSettings(parent: string, name: string): Promise<FunctionSettings | undefined> {
   const id = await functionId(parent, name);
   return id === undefined ? undefined : settingsOf(parent, id);
 }
 
-/** Also of a function that a virtual machine has. */
+/** Also works for a virtual function that is passed through to a VM. */
 async function settingsOf(parent: string, id: number): Promise<FunctionSettings | undefined> {
   if (!(await new SysTree().exists(`${INTERFACES}/${parent}/device/virtfn${id}`))) return undefined;
   const shown = await runOk(['ip', '-j', 'link', 'show', 'dev', parent]);
@@ -78,7 +78,7 @@ async function settingsOf(parent: string, id: number): Promise<FunctionSettings 
   return { parent, id, hwaddr, vlan: found.vlan_list?.[0]?.vlan ?? 0, isFiltered: found.spoofchk === true, isTrusted: found.trust };
 }
 
-/** Arguments of `ip`. The card must know the address before it refuses all others. */
+/** Arguments of `ip`. The MAC address must be set before spoof checking is turned on. */
 export function functionLines(before: FunctionSettings, { parent, id, hwaddr, vlan, isFiltered, isTrusted }: FunctionSettings): string[] {
   const isSame = before.isFiltered === isFiltered && before.hwaddr === hwaddr;
   return [
@@ -90,13 +90,13 @@ export function functionLines(before: FunctionSettings, { parent, id, hwaddr, vl
   ].map((change) => `link set dev ${parent} vf ${id} ${change}`);
 }
 
-/** Makes the card treat a function as an instance wants it. @throws Fault */
+/** Applies the settings of a NIC to its virtual function. @throws Fault */
 export async function prepareFunction(
   name: string,
   { parent, vlan, isFiltered, isTrusted, isPassed = false }: VirtualFunctionSpec,
   hwaddr: string,
 ): Promise<void> {
-  // The card speaks for its functions only while it is up.
+  // Virtual functions work only while the physical function is up.
   await ipBatch([`link set dev ${parent} up`]);
   const before = await functionSettings(parent, name);
   if (before !== undefined)
@@ -115,5 +115,5 @@ export async function restoreFunction(settings: FunctionSettings): Promise<void>
   if (now !== undefined) await ipBatch(functionLines(now, settings));
 }
 
-/** What is done on cards, for tests without one. */
+/** The operations on cards, which tests without a card replace. */
 export const FUNCTION_CARDS = { settings: functionSettings, prepare: prepareFunction, restore: restoreFunction };

@@ -8,7 +8,7 @@ import { run } from '../../host/process.js';
 import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
 import { addNat, natRuleset, removeNat } from './proxy-nat.js';
 
-/** Time for a proxy to take itself away, in milliseconds; it takes about one. */
+/** How long a relay may take to exit, in milliseconds. It usually takes about one. */
 const END_WAIT_MS = 10_000;
 
 export interface ProxyPaths {
@@ -18,19 +18,19 @@ export interface ProxyPaths {
   readonly sidecarPath: string;
 }
 
-/** What an instance has: a process, told apart by its arguments, or rules. */
+/** A proxy that exists: a relay process, identified by its arguments, or NAT rules. */
 interface Present {
   readonly kind: ProxySpec['kind'];
   readonly device: string;
   /** What it does, comparable with {@link Proxies.description}. */
   readonly does: string;
-  /** Undefined when it has ended, or never was one. */
+  /** Undefined if the process has exited, or for a NAT proxy. */
   readonly process: ProcessIdentity | undefined;
 }
 
 /**
- * Proxies of running instances; those of virtual machines are rules only. Each leaves a record in the instance's run directory,
- * `proxy.DEVICE` with the process or `nat.DEVICE` with the rules, so that a later daemon finds them.
+ * The proxies of running instances. VMs have only NAT proxies. Each proxy has a record in the instance's run directory, `proxy.DEVICE` for
+ * a process or `nat.DEVICE` for rules, so that a later daemon finds it.
  */
 export class Proxies {
   /** @param ended Resolves when a process is gone. */
@@ -59,7 +59,9 @@ export class Proxies {
     }
   }
 
-  /** The instance has ended. Its relays end by themselves; waited for, because the next start needs their addresses. */
+  /**
+   * Call when the instance has stopped. Its relays exit by themselves; this waits for them, because the next start needs their addresses.
+   */
   async end(key: string): Promise<void> {
     for (const proxy of await this.present(key)) await this.remove(key, proxy);
   }

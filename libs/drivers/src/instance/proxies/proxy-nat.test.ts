@@ -14,7 +14,7 @@ const destinations = (changes: Partial<NatProxy>): string[] =>
     .filter((line) => line.includes('dnat'))
     .map((line) => line.trim()) ?? [];
 
-test('ports that keep their number share a rule, and so do those that become one', () => {
+test('ports that keep their number share a rule, and so do ports with the same target port', () => {
   expect(destinations({})).toEqual(['ip daddr 192.0.2.1 tcp dport 80 dnat ip to 10.0.0.2:80']);
   expect(destinations({ listenPorts: [80, 81, 90] })).toEqual([
     'ip daddr 192.0.2.1 tcp dport 80-81 dnat ip to 10.0.0.2:80',
@@ -29,7 +29,7 @@ test('ports that keep their number share a rule, and so do those that become one
   ]);
 });
 
-test('one that listens everywhere leaves the loopback of the host alone', () => {
+test('a wildcard listen address does not capture the loopback traffic of the host', () => {
   const rules = (changes: Partial<NatProxy>): string[] =>
     natRuleset('c1', { ...proxy, ...changes })
       .split('\n')
@@ -44,6 +44,6 @@ test('one that listens everywhere leaves the loopback of the host alone', () => 
   ]);
 });
 
-test('a device whose name the firewall cannot have is refused', () => {
+test('a device name that is invalid in nftables is refused', () => {
   expect(() => natRuleset('c1', { ...proxy, device: 'a:b' })).toThrow('cannot be used with NAT');
 });

@@ -26,7 +26,7 @@ function chainNames(key: string, device: string): string[] {
   return ['prert', 'out', 'pstrt'].map((hook) => `${hook}.${key}.${device}`);
 }
 
-/** What is sent to the address; to one of zeros: to every address of the host, but for what the host sends to itself by loopback. */
+/** Matches packets to the listen address. A wildcard matches every address of the host except loopback. */
 function listening({ family, listenAddress }: NatProxy, from: 'elsewhere' | 'host'): string {
   const word = family === 4 ? 'ip' : 'ip6';
   if (parseIp(listenAddress)?.value !== 0n) return `${word} daddr ${listenAddress}`;
@@ -34,7 +34,7 @@ function listening({ family, listenAddress }: NatProxy, from: 'elsewhere' | 'hos
   return `${origin} fib daddr type local`;
 }
 
-/** Ports that keep their number share a rule, and so do those that all become the same one. */
+/** Ports that keep their number share a rule, and so do ports with the same target port. */
 function destinationRules(proxy: NatProxy, from: 'elsewhere' | 'host'): string[] {
   const { protocol, family, listenPorts, targetAddress, targetPorts } = proxy;
   const word = family === 4 ? 'ip' : 'ip6';
@@ -51,7 +51,7 @@ function destinationRules(proxy: NatProxy, from: 'elsewhere' | 'host'): string[]
   return [...rangesOf(kept).map((range) => rule(portRangeText(range), targetAddress)), ...moved];
 }
 
-/** All rules of one proxy, put in place in one transaction. What the instance asks of itself comes back to it masked. */
+/** Writes all rules of one proxy in one transaction. Hairpin traffic from the instance to itself is masqueraded. */
 export function natRuleset(key: string, given: NatProxy): string {
   const proxy = { ...given, listenAddress: canonicalValue(given.listenAddress), targetAddress: canonicalValue(given.targetAddress) };
   const [prerouting = '', output = '', postrouting = ''] = chainNames(key, proxy.device);
@@ -78,7 +78,7 @@ export async function addNat(key: string, proxy: NatProxy): Promise<void> {
   await applyNft(natRuleset(key, proxy));
 }
 
-/** Also where there is none. */
+/** Does nothing if there are no rules. */
 export async function removeNat(key: string, device: string): Promise<void> {
   await applyNft(`${dropChains('inet', chainNames(key, device)).join('\n')}\n`);
 }

@@ -21,7 +21,7 @@ test('the root disk follows its limits, and keeps its name', () => {
   expect(() => diskChanges([root], [{ ...root, device: 'system' }])).toThrow('cannot be renamed from "root" to "system"');
 });
 
-test('a shared folder stays mounted when raw.idmap changes', () => {
+test('a shared directory stays mounted when raw.idmap changes', () => {
   const folder: ShareSpec = {
     ...{ device: 'source', source: '/srv', target: '/srv', readonly: false },
     recursive: false,

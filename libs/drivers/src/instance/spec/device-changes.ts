@@ -3,7 +3,7 @@ import type { DiskSpec } from './disk.js';
 import type { HostPathSpec } from './mount.js';
 import type { NicSpec, VmNicSpec } from './nic.js';
 
-/** Devices of two specs of one instance, compared by what a running instance can tell. */
+/** The difference between the devices of two specs, as a running instance would notice it. */
 export interface DeviceChanges<T> {
   readonly removed: readonly T[];
   readonly added: readonly T[];
@@ -11,7 +11,7 @@ export interface DeviceChanges<T> {
   readonly adjusted: readonly (readonly [before: T, after: T])[];
 }
 
-/** For devices that are replaced whatever changes about them. */
+/** For devices that are replaced after any change. */
 export function replacements<T>(
   before: readonly T[],
   after: readonly T[],
@@ -30,7 +30,7 @@ export function mountChanges<T extends HostPathSpec>(before: readonly T[], after
 
 const depth = (mount: HostPathSpec): number => mount.target.split('/').length;
 
-/** An interface is another one when its name, pair or address changes; bridge, MTU and routes are set on the one there. */
+/** A NIC is replaced when its name, host name or MAC address changes. Bridge, MTU and routes are changed in place. */
 export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {
   const same = (a: T, b: T): boolean =>
     a.device === b.device &&
@@ -40,7 +40,7 @@ export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: rea
     a.hostName === b.hostName &&
     a.hwaddr === b.hwaddr &&
     JSON.stringify([a.vlans, a.routed, a.parentVlan, a.portAddress]) === JSON.stringify([b.vlans, b.routed, b.parentVlan, b.portAddress]) &&
-    // What an interface without a host side belongs to is given to it once.
+    // The parent of a NIC without a host side is set only when the NIC is created.
     (hasHostSide(a) ||
       (a.parent === b.parent && a.mode === b.mode && JSON.stringify(a.virtualFunction) === JSON.stringify(b.virtualFunction)));
   const adjusted = after.flatMap((nic) => {
@@ -54,7 +54,7 @@ export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: rea
   };
 }
 
-/** Whether it is a pair of which one end stays on the host. */
+/** Whether the NIC has a veth or tap device on the host. */
 export const hasHostSide = ({ kind }: Pick<NicSpec, 'kind'>): boolean => kind === 'bridged' || kind === 'p2p' || kind === 'routed';
 
 /**
@@ -78,5 +78,5 @@ export function diskChanges(before: readonly DiskSpec[], after: readonly DiskSpe
   };
 }
 
-/** Without what a running guest need not know: the order matters when it boots. */
+/** Leaves out the fields whose change needs no replug. The boot priority matters only at the next boot. */
 const unlimited = (disk: DiskSpec): DiskSpec => ({ ...disk, limits: {}, bootPriority: 0 });

@@ -2,13 +2,13 @@ import { join } from 'node:path';
 import type { MountSpec } from './mount.js';
 import type { DeviceNode } from './made-source.js';
 
-/** Slashes become hyphens, hyphens two of them: a path as one name, as Incus writes it. */
+/** Encodes a path as a file name, as Incus does: hyphens are doubled, and slashes become hyphens. */
 const encode = (path: string): string => path.replaceAll('-', '--').replaceAll('/', '-');
 const decode = (name: string): string => name.replace(/--?/g, (hyphens) => (hyphens === '-' ? '/' : '-'));
 
 /**
- * The mount that puts a device file into an instance.
- * @param directory The instance's own, where the file is made.
+ * The mount that puts a device node into a container.
+ * @param directory The instance's directory in which the node is created.
  */
 export function nodeMount(directory: string, device: string, target: string, node: DeviceNode): MountSpec {
   return {
@@ -24,13 +24,13 @@ export function nodeMount(directory: string, device: string, target: string, nod
   };
 }
 
-/** What a file in such a directory was made for; undefined when it is no device's. */
+/** The inverse of {@link nodeMount}, for a file in that directory; undefined if it is not a device node of the instance. */
 export function nodeMountOf(directory: string, name: string, node: DeviceNode): MountSpec | undefined {
   const [, device, target] = /^unix\.([^.]+)\.(.+)$/.exec(name) ?? [];
   return device === undefined || target === undefined ? undefined : nodeMount(directory, decode(device), `/${decode(target)}`, node);
 }
 
-/** Of device files for one path the first by name is shown; the others are made, and wait for their turn. */
+/** If several device nodes have the same target, only the first by name is mounted. The others are created, and replace it when it goes. */
 export function withShadows(nodes: readonly MountSpec[]): MountSpec[] {
   const taken = new Set<string>();
   return [...nodes]

@@ -1,4 +1,4 @@
-/** What a disk may transfer. Undefined: as much as the host can. */
+/** I/O limits of a disk. Undefined: unlimited. */
 export interface DiskLimits {
   readonly readBytesPerSecond?: number;
   readonly readsPerSecond?: number;
@@ -6,7 +6,7 @@ export interface DiskLimits {
   readonly writesPerSecond?: number;
 }
 
-/** A disk of a virtual machine. Everything is resolved: no pool names, no relative sources. */
+/** A disk of a VM. Everything is resolved: no pool names, no relative sources. */
 export interface DiskSpec {
   /** Name of the device in the instance's configuration. */
   readonly device: string;
@@ -21,7 +21,7 @@ export interface DiskSpec {
   readonly isVolume?: boolean;
   /** World Wide Name, as `0x` and up to 16 hex digits. On `virtio-scsi` only. */
   readonly wwn?: string;
-  /** What the guest sees: a disk, or a drive with a disc in it. */
+  /** The guest sees a disk or a CD-ROM. */
   readonly kind: 'disk' | 'cdrom';
   readonly readonly: boolean;
   readonly bus: 'virtio-scsi' | 'virtio-blk' | 'nvme' | 'usb';

@@ -1,27 +1,27 @@
 import type { NicSpec, VirtualFunctionSpec } from './nic.js';
 
-/** A USB device of the host that a virtual machine gets. */
+/** A USB device of the host that is passed through to a VM. */
 export interface UsbSpec {
   readonly device: string;
-  /** By which a device of the instance can have several: `BUS-ADDRESS`. */
+  /** `BUS-ADDRESS`. It distinguishes the USB devices that one instance device matches. */
   readonly place: string;
   /** Its device file. */
   readonly path: string;
 }
 
 /**
- * Hardware on the host's PCI bus that a virtual machine gets. Which it is, the driver finds out when the instance gets it: from then on
- * the host knows little about it.
+ * A PCI device of the host that is passed through to a VM. The driver selects the actual device when it attaches it, because the host can
+ * tell little about a device once it is bound to VFIO.
  */
 export interface PciSpec {
   readonly device: string;
-  /** `card`: a whole graphics card; `card-function`: a virtual function of one; `card-part`: a share made by the card's driver. */
+  /** `card`: a whole GPU; `card-function`: an SR-IOV virtual function of a GPU; `card-part`: a mediated device (mdev). */
   readonly kind: 'function' | 'card' | 'card-function' | 'card-part' | 'interface';
-  /** Options of the device that say which. For an interface: its name on the host, as `parent`. */
+  /** The device options that select the hardware. For a NIC, `parent` is its name on the host. */
   readonly wanted: Readonly<Record<string, string>>;
-  /** The interface is a virtual function of a card. */
+  /** Set if the NIC is an SR-IOV virtual function. */
   readonly virtualFunction?: VirtualFunctionSpec;
-  /** Of that function, for the guest. */
+  /** The MAC address that the guest finds on that virtual function. */
   readonly hwaddr?: string;
 }
 
@@ -32,7 +32,7 @@ interface Hardware {
   readonly nics: readonly Pick<NicSpec, 'device' | 'kind' | 'parent' | 'virtualFunction' | 'hwaddr'>[];
 }
 
-/** Everything from the host's PCI bus, network interfaces included. */
+/** All PCI passthrough of a VM, physical NICs included. */
 export const pciSpecs = ({ pcis, nics }: Omit<Hardware, 'usbs'>): PciSpec[] => [
   ...pcis,
   ...nics
@@ -43,5 +43,5 @@ export const pciSpecs = ({ pcis, nics }: Omit<Hardware, 'usbs'>): PciSpec[] => [
     })),
 ];
 
-/** A device that ties the guest to this host, and to its running process. */
+/** The first passthrough device. It rules out live migration and saved state. */
 export const boundDevice = (spec: Hardware): string | undefined => [...spec.usbs, ...pciSpecs(spec)][0]?.device;

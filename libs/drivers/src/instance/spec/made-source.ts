@@ -1,4 +1,4 @@
-/** A device file, whatever the host has at that path. */
+/** A device node that the driver creates, regardless of what the host has at its path. */
 export interface DeviceNode {
   readonly type: 'c' | 'b';
   readonly major: number;

@@ -99,16 +99,16 @@ export interface RoutedAddresses {
   readonly vrf: string | undefined;
 }
 
-/** An interface that is one of the virtual functions (SR-IOV) of a card. */
+/** A NIC that is an SR-IOV virtual function. */
 export interface VirtualFunctionSpec {
-  /** Interface of the card. */
+  /** The interface of the physical function. */
   readonly parent: string;
   /** The card adds and removes its tag; 0: none. */
   readonly vlan: number;
-  /** It sends with no other MAC address than its own. */
+  /** Spoof checking: it can send only from its own MAC address. */
   readonly isFiltered: boolean;
   /** It may change its MAC address, and receive all packets. Default: as the card has it. */
   readonly isTrusted?: boolean;
-  /** A virtual machine drives it, and finds its MAC address on the card. */
+  /** It is passed through to a VM, whose driver reads the MAC address from the card. */
   readonly isPassed?: boolean;
 }

@@ -1,4 +1,4 @@
-/** Connections passed on by a process of their own, which ends with the instance. */
+/** A proxy whose connections pass through a relay process, which exits with the instance. */
 export interface RelayedProxy {
   readonly kind: 'relay';
   readonly device: string;
@@ -7,11 +7,11 @@ export interface RelayedProxy {
   /** As configured: `tcp:127.0.0.1:80-85`, `unix:@name`. */
   readonly listen: string;
   readonly connect: string;
-  /** In the words of `incus-sidecar proxy`: `uid=1000`, `proxy-protocol`. */
+  /** Arguments of `incus-sidecar proxy`, such as `uid=1000` or `proxy-protocol`. */
   readonly options: readonly string[];
 }
 
-/** Connections whose destination the kernel rewrites. */
+/** A proxy that the kernel implements by destination NAT. */
 export interface NatProxy {
   readonly kind: 'nat';
   readonly device: string;
@@ -21,7 +21,7 @@ export interface NatProxy {
   readonly listenPorts: readonly number[];
   /** A fixed address of the instance. */
   readonly targetAddress: string;
-  /** One for all, or as many as there are to listen at. */
+  /** Either one port, or one for each listen port. */
   readonly targetPorts: readonly number[];
   /** Host side of the interface that has the address. */
   readonly hostName: string;

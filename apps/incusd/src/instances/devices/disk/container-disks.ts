@@ -37,7 +37,7 @@ export class ContainerDisks {
     return { ...spec, mounts, limited: limited.filter(isLimited), datasets };
   }
 
-  /** The delegated volumes that a container may write to as a whole. */
+  /** Delegates the ZFS volumes that the container mounts whole and writable. @returns Their datasets. */
   private async datasets(instance: InstanceRecord): Promise<string[]> {
     const datasets: string[] = [];
     for (const { type, pool = '', source = '', readonly, attached } of Object.values(instance.expandedDevices)) {
@@ -50,7 +50,7 @@ export class ContainerDisks {
   }
 
   private async mount(instance: InstanceRecord, name: string, device: Readonly<Record<string, string>>): Promise<MountSpec | undefined> {
-    // Where it was configured before paths were asked for: it would cover the root.
+    // Earlier versions accepted a volume without a path, which would be mounted over the root.
     if (!device['path']) throw invalid(`Failed to start device "${name}": "path" is missing. Set it, or remove the device`);
     const { path, isUnmapped = false, ...source } = await this.sourceOf(instance, name, device);
     const found = await statSource(name, path);
@@ -64,18 +64,18 @@ export class ContainerDisks {
     return {
       device: name,
       ...(isDisk ? this.sources.filesystem(instance, name, path, readonly) : source),
-      // As for the contract, a path without a slash begins at the root too.
+      // As in Incus, a relative path starts at the root.
       target: join('/', device['path'] ?? ''),
       readonly,
       recursive: isTrue(device['recursive']),
       isFile: !isDisk && !found.isDirectory(),
-      // Host paths keep the host's ids unless shifting was asked for; a pool's own volumes belong to the instance.
+      // Host paths keep the host's IDs unless `shift` is set. Custom volumes are mapped to the IDs of the instance.
       idmapped: (pool !== '' && !isUnmapped) || isTrue(device['shift']),
       options: [...(device['raw.mount.options'] ?? '').split(','), device['propagation'] ?? ''].filter((option) => option !== ''),
     };
   }
 
-  /** What is mounted, and at which path of the host it can be looked at. */
+  /** The source of the mount, and the host path at which it can be inspected. */
   private async sourceOf(
     instance: InstanceRecord,
     name: string,
@@ -103,7 +103,7 @@ export class ContainerDisks {
   }
 }
 
-/** Where the host has what is mounted, before anything is made for the instance. */
+/** The original path of a mount on the host, not the one that the driver creates for the instance. */
 function pathOf({ source, made }: MountSpec): string {
   if (made?.kind === 'part') return made.directory;
   return made?.kind === 'filesystem' ? made.blockDevice : source;

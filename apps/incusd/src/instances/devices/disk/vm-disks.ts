@@ -55,7 +55,7 @@ export class VmDisks {
     return { ...spec, disks: [...disks, ...spec.disks], mounts: [...spec.mounts, ...shares] };
   }
 
-  /** Undefined: it is missing, and the instance may start without it. */
+  /** @returns Undefined if the source is missing and the disk is optional. */
   private async sourceOf(
     instance: InstanceRecord,
     [name, device]: DeviceEntry,
@@ -85,15 +85,15 @@ export class VmDisks {
     }
     const confined = this.sources.confined(instance, name, device);
     if (found.isDirectory()) return { share: shareOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
-    if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a folder, a disk image or a block device');
-    // Its user could exchange the file between this check and the start.
+    if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a directory, a disk image or a block device');
+    // A user of the project could replace the file between this check and the start.
     if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');
     const isDisc = source.toLowerCase().endsWith('.iso');
     return { source: { path: source }, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
   }
 }
 
-/** Folders of the host show the ids of `raw.idmap` only. */
+/** With `raw.idmap`, shared directories show only the IDs that it maps. */
 function ownersOf({ expandedConfig }: InstanceRecord): Pick<ShareSpec, 'owners'> {
   const entries = parseRawIdmap(expandedConfig['raw.idmap'] ?? '');
   return entries.length === 0 ? {} : { owners: mergeRawIdmap([], entries) };
@@ -117,8 +117,8 @@ function shareOf(
   if (!device['path']) throw fail('Missing mount "path" setting');
   const bus = SHARE_BUSES.find((one) => one === (device['io.bus'] || 'auto'));
   const cache = SHARE_CACHES.find((one) => one === device['io.cache']);
-  if (bus === undefined) throw fail(`Folders cannot be shared by ${quote(device['io.bus'] ?? '')}`);
-  if (device['io.cache'] === 'writeback') throw fail('"writeback" is a cache mode of disks, not of folders');
+  if (bus === undefined) throw fail(`Directories cannot be shared by ${quote(device['io.bus'] ?? '')}`);
+  if (device['io.cache'] === 'writeback') throw fail('"writeback" is a cache mode of disks, not of directories');
   return {
     device: name,
     ...from,
@@ -133,7 +133,7 @@ function shareOf(
 
 async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSpec> {
   const fail = (option: string): Error =>
-    invalid(`Failed to start device ${quote(name)}: ${option} ${quote(device[option] ?? '')} is for shared folders only`);
+    invalid(`Failed to start device ${quote(name)}: ${option} ${quote(device[option] ?? '')} is for shared directories only`);
   const bus = DISK_BUSES.find((one) => one === (device['io.bus'] || 'virtio-scsi'));
   if (bus === undefined) throw fail('io.bus');
   const cache = device['io.cache'] ? DISK_CACHES.find((one) => one === device['io.cache']) : await cacheFor(name, from.source);
@@ -154,7 +154,7 @@ async function diskOf([name, device]: DeviceEntry, from: Source): Promise<DiskSp
   };
 }
 
-/** Past the host's cache where its file system can do that well. */
+/** The default cache mode: direct I/O where the host's file system supports it well. */
 async function cacheFor(device: string, source: DiskSpec['source']): Promise<DiskSpec['cache']> {
   if ('made' in source) return 'writeback';
   const found = await stat(source.path).catch((error: unknown) => {

@@ -21,8 +21,8 @@ type Instance = Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices' | 'e
 const DEFAULT_MODE = 0o660;
 
 /**
- * Device files of the host whose arrival and removal change a running instance. For hardware that is chosen by vendor, product or
- * serial number this is udev's folder, with a slash at the end.
+ * The device nodes of the host that are hotplugged into a running instance when they appear. For hardware that is selected by vendor,
+ * product or serial number, this is udev's data directory, with a trailing slash.
  */
 export const awaitedDevices = (devices: InstanceRecord['expandedDevices'], hardware: string): string[] => [
   ...unixDevices(devices).flatMap(([, device]) => (isTrueOrEmpty(device['required']) ? [] : [sourceOf(device)])),
@@ -44,7 +44,7 @@ export class DeviceNodes {
     private readonly devicesDir: string,
   ) {}
 
-  /** Device files of an instance. @throws Fault `invalid` naming a device that is required and missing, or another kind of file */
+  /** @throws Fault `invalid` naming a device that is required but missing, or is not a device node of its type */
   async of(instance: Instance, idmap: readonly IdRange[]): Promise<MountSpec[]> {
     const mounts = await Promise.all(unixDevices(instance.expandedDevices).map((entry) => this.node(instance, idmap, entry)));
     const found = await Promise.all(hardwareDevices(instance.expandedDevices).map((entry) => this.found(instance, idmap, entry)));
@@ -54,7 +54,10 @@ export class DeviceNodes {
     return withShadows([...mounts.filter((mount) => mount !== undefined), ...found.flat(), ...ports.flat()]);
   }
 
-  /** Device files of an InfiniBand port. While the instance has the interface, only its files tell what they are. */
+  /**
+   * The device nodes of an InfiniBand port. While the instance has the interface, the host does not list it, so the existing nodes are
+   * used.
+   */
   private async infiniband(instance: Instance, idmap: readonly IdRange[], [name, device]: DeviceEntry): Promise<MountSpec[]> {
     const { parent = '', nictype } = device;
     const port = nictype === 'sriov' ? (instance.expandedConfig[`volatile.${name}.host_name`] ?? '') : parent;
@@ -68,7 +71,7 @@ export class DeviceNodes {
     return present;
   }
 
-  /** Device files of hardware that is chosen by vendor, product or serial number. */
+  /** The device nodes of hardware that is selected by vendor, product or serial number. */
   private async found(instance: Instance, idmap: readonly IdRange[], entry: DeviceEntry): Promise<MountSpec[]> {
     const rights = rightsOf(idmap, entry[1]);
     const files = await hardwareFiles(this.hardware, entry);
@@ -91,7 +94,7 @@ export class DeviceNodes {
       throw fail("The required device path doesn't exist and the major and minor settings are not specified");
     }
     if (found !== undefined && !(type === 'b' ? found.isBlockDevice() : found.isCharacterDevice())) {
-      // A folder on the way to a device that is still to come.
+      // It may be a parent directory of a device node that appears later.
       if (!isTrueOrEmpty(device['required'])) return undefined;
       throw fail(`Path specified is not a ${device['type']} device`);
     }
@@ -105,14 +108,14 @@ export class DeviceNodes {
   }
 }
 
-/** Who may use a device file in the instance. */
+/** The owner and mode of a device node. */
 const rightsOf = (idmap: readonly IdRange[], { mode, uid, gid }: DeviceEntry[1]): Pick<DeviceNode, 'mode' | 'uid' | 'gid'> => ({
   mode: mode ? Number.parseInt(mode, 8) : DEFAULT_MODE,
   uid: hostId(idmap, 'uid', uid),
   gid: hostId(idmap, 'gid', gid),
 });
 
-/** An id of the instance as the host has it. @throws Fault `invalid` for one it does not have */
+/** Maps an ID of the container to the host. @throws Fault `invalid` for an ID outside its map */
 function hostId(idmap: readonly IdRange[], kind: 'uid' | 'gid', text: string | undefined): number {
   const id = Number(text || '0');
   if (idmap.length === 0) return id;

@@ -13,15 +13,15 @@ import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js'
 
 type Devices = InstanceRecord['expandedDevices'];
 
-/** Devices of containers that stand for whatever the host has of a kind. */
+/** The devices that select hardware of the host by its properties, not by a path. */
 export const hardwareDevices = (devices: Devices): DeviceEntry[] =>
   ['usb', 'unix-hotplug', 'gpu'].flatMap((type) => devicesOfType(devices, type));
 
-/** Whether hardware may come to the instance, or go, while it runs. */
+/** Whether the instance has devices that follow the hotplug of host hardware. */
 export const followsHardware = (devices: Devices): boolean =>
   devicesOfType(devices, 'usb').length + devicesOfType(devices, 'unix-hotplug').length > 0;
 
-/** Device files of the host that such a device means now. @throws Fault `invalid` when one is required and missing */
+/** The device nodes that such a device matches now. @throws Fault `invalid` if it is required and matches none */
 export async function hardwareFiles(tree: SysTree, [name, device]: DeviceEntry): Promise<DeviceFile[]> {
   if (device['type'] === 'gpu') {
     const cards = await findGpuCards(tree, device);

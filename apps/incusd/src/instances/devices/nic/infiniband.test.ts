@@ -52,7 +52,7 @@ function specOf(name: string, type = 'container'): InstanceSpec {
 
 const filesOf = (name: string): string[] => specOf(name).mounts.flatMap(({ made, target }) => (made?.kind === 'node' ? [target] : []));
 
-test('a container gets an interface of the host, with the device files of its port', async () => {
+test('a container gets a physical InfiniBand interface with the device nodes of its port', async () => {
   const hwaddr = '4a:c8:f9:1b:aa:57:ef:19';
   expect(await started('c1', { nictype: 'physical', parent: 'ibp1', hwaddr, mtu: '2044' })).toBe('');
   expect(specOf('c1').nics).toMatchObject([
@@ -64,19 +64,19 @@ test('a container gets an interface of the host, with the device files of its po
   expect(Object.keys(config).filter((key) => key.startsWith('volatile.fast.'))).toEqual(['volatile.fast.name']);
 });
 
-test('or a virtual function of one', async () => {
+test('a container gets an SR-IOV virtual function of an InfiniBand interface', async () => {
   expect(await started('c2', { nictype: 'sriov', parent: 'ibp1', name: 'ib7' })).toBe('');
   expect(specOf('c2').nics).toMatchObject([{ kind: 'physical', name: 'ib7', parent: 'ibv1', virtualFunction: { parent: 'ibp1' } }]);
   expect(filesOf('c2')).toEqual(['issm1', 'umad1', 'uverbs1'].map((file) => `/dev/infiniband/${file}`));
 });
 
-test('a virtual machine drives the card by itself', async () => {
+test('a VM gets an InfiniBand card by PCI passthrough', async () => {
   expect(await started('v1', { nictype: 'physical', parent: 'ibp1' }, 'virtual-machine')).toBe('');
   const vm = specOf('v1', 'virtual-machine');
   expect(vm.type === 'virtual-machine' && pciSpecs(vm)).toEqual([{ device: 'fast', kind: 'interface', wanted: { parent: 'ibp1' } }]);
 });
 
-test('other interfaces are refused', async () => {
+test('a parent that is not an InfiniBand interface is refused', async () => {
   const refusal = 'Failed to start device "fast": Specified infiniband device "eth9" not found';
   expect(await started('c3', { nictype: 'physical', parent: 'eth9' })).toContain(refusal);
   expect(await started('c4', { nictype: 'physical', parent: 'ibp1', hwaddr: '00:16:3e:00:00:01' })).toContain('either 8 or 20 bytes');

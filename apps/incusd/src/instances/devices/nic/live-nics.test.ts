@@ -21,7 +21,7 @@ const P2P = { type: 'nic', nictype: 'p2p' };
 const MAC = /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/;
 const HOST_NAME = /^veth[0-9a-f]{8}$/;
 
-test('an interface that a profile brings later has an address, and a name on the host where the instance runs', async () => {
+test('a NIC that is added to a profile gets a MAC address, and a host name if the instance runs', async () => {
   await slice.ok('PATCH', '/1.0/profiles/nics', { devices: { late: P2P } });
   const [stopped, running] = [await configOf('stopped'), await configOf('running')];
   expect(stopped['volatile.late.hwaddr']).toMatch(MAC);
@@ -34,7 +34,7 @@ test('an interface that a profile brings later has an address, and a name on the
   expect(started['volatile.late.host_name']).toMatch(HOST_NAME);
 });
 
-test('an interface added to a running instance gets a name on the host; those it has keep theirs', async () => {
+test('a hotplugged NIC gets a host name, and existing NICs keep theirs', async () => {
   await slice.ok('PATCH', '/1.0/instances/running', { devices: { own: P2P } });
   const first = await configOf('running');
   expect(first['volatile.own.host_name']).toMatch(HOST_NAME);
@@ -44,7 +44,7 @@ test('an interface added to a running instance gets a name on the host; those it
   expect(after['volatile.second.host_name']).not.toBe(first['volatile.own.host_name']);
 });
 
-test('lists show the devices that instances have of their own', async () => {
+test('instance lists show the local devices of each instance', async () => {
   const list = (await slice.ok('GET', '/1.0/instances?recursion=1')) as Instance[];
   expect(list.map(({ name, devices }) => [name, Object.keys(devices)])).toEqual([
     ['running', ['own', 'second']],

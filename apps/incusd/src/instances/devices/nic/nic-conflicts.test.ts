@@ -33,7 +33,7 @@ const refusal = async (name: string, put: object): Promise<string> => {
 const start = async (name: string): Promise<string> =>
   slice.outcome(await slice.ask('PUT', `/1.0/instances/${name}/state`, { action: 'start' }));
 
-test('an interface is not given an address that another one on its network has', async () => {
+test('a NIC cannot get an address that a different NIC on its network has', async () => {
   const said = (what: string): string => `Failed update validation for device "eth0": ${what} already defined on another NIC`;
   expect(await refusal('second', nic({ hwaddr: MAC.toUpperCase() }))).toBe(said(`MAC address "${MAC}"`));
   expect(await refusal('second', nic({ 'ipv4.address': '10.0.5.9' }))).toBe(said('IP address "10.0.5.9"'));
@@ -43,11 +43,11 @@ test('an interface is not given an address that another one on its network has',
     `Failed add validation for device "eth1": MAC address "${MAC}" already defined on another NIC`,
   );
   await change('second', nic({ network: 'other', hwaddr: MAC }));
-  // Its own address is none that is taken.
+  // The NIC's own address does not count as taken.
   await change('first', nic({ hwaddr: MAC, 'ipv4.address': '10.0.5.10' }));
 });
 
-test('two interfaces of an instance cannot have one name in the DNS of a network', async () => {
+test('two NICs of an instance cannot share a DNS name on one network', async () => {
   const pair = { eth0: { type: 'nic', network: 'br' }, eth1: { type: 'nic', nictype: 'bridged', parent: 'br' } };
   const said = (verb: string, devices: string): string =>
     `Failed ${verb} validation for device "${devices.slice(1, 5)}": Instance DNS name "twice" conflict between ${devices} because both are connected to same network`;
@@ -61,11 +61,11 @@ test('two interfaces of an instance cannot have one name in the DNS of a network
   await slice.ok('PATCH', '/1.0/networks/br', { config: { 'dns.mode': 'none' } });
   await change('twice', { devices: { eth2: pair.eth0 } });
   await slice.ok('PATCH', '/1.0/networks/br', { config: { 'dns.mode': 'managed' } });
-  // What it has it may keep.
+  // Existing NICs may stay as they are.
   await change('twice', { devices: { eth2: { ...pair.eth0, 'limits.egress': '1Mbit' } } });
 });
 
-test('a copy keeps what it cannot be started with', async () => {
+test('a copy keeps duplicate addresses, but cannot start with them', async () => {
   await make('copy', { source: { type: 'copy', source: 'first' } });
   const taken = /^Failed start validation for device "eth0": (MAC|IP) address ".*" already defined on another NIC$/;
   expect(await start('copy')).toMatch(taken);
@@ -75,7 +75,7 @@ test('a copy keeps what it cannot be started with', async () => {
   expect(await start('copy')).toBe('');
 });
 
-test('an address that a profile brings counts', async () => {
+test('an address from a profile is checked for duplicates, too', async () => {
   await slice.ok('POST', '/1.0/profiles', { name: 'fixed', ...nic({ 'ipv4.address': '10.0.5.77' }) });
   for (const name of ['p1', 'p2']) await make(name, { profiles: ['default', 'fixed'] });
   expect(await start('p1')).toBe('');

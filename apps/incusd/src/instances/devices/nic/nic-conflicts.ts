@@ -13,12 +13,12 @@ import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 type Device = Readonly<Record<string, string>>;
 
 /**
- * Interfaces of a bridge on one member, or of an OVN network, must not share an address. As in Incus, instances may be made
- * with what others have (copied, or brought back from a backup), but neither started with it nor given it later.
+ * NICs on a bridge of one member, or on an OVN network, must not share an address. As in Incus, a copy or an import may create a duplicate,
+ * but a start or an update with one is refused.
  *
- * @param isRival Whether it matters what another instance has.
- * @param attempted What is done with a device, as the message says it; undefined: it stays as it is.
- * @param together Instances that change with it, as they are about to be.
+ * @param isRival Whether the addresses of a different instance count.
+ * @param attempted The verb for the error message; undefined skips the device.
+ * @param together Instances that change in the same transaction, with their new configuration.
  * @throws Fault `conflict`, naming the device
  */
 export function refuseTakenAddresses(
@@ -37,9 +37,9 @@ export function refuseTakenAddresses(
 }
 
 /**
- * Two interfaces of an instance on one network would have one name in its DNS.
+ * Refuses two NICs of an instance on one network, because they would have the same DNS name.
  *
- * @param attempted What is done with a device that comes to its network, as the message says it; undefined: it is there already.
+ * @param attempted The verb for the error message; undefined skips a device that is on its network already.
  * @throws Fault `conflict`, naming both devices
  */
 export function refuseSharedName(view: View, instance: InstanceRecord, attempted: (device: string) => 'start' | 'add' | undefined): void {
@@ -66,7 +66,7 @@ function hasNames(view: View, instance: InstanceRecord, network: string): boolea
   return found !== undefined && found.config['dns.mode'] !== 'none';
 }
 
-/** @returns What it is and how it is written */
+/** @returns The first duplicate address, described for the error message. */
 function takenAddress(
   view: View,
   instance: InstanceRecord,
@@ -83,12 +83,12 @@ function takenAddress(
   const stored = instancesWithAddresses(view, isOverlay ? undefined : instance.nodeId, [...own.keys()]);
   const changing = together.filter(({ nodeId }) => isOverlay || nodeId === instance.nodeId);
   const others = [...new Map([...stored, ...changing].map((other) => [other.id, other])).values()]
-    // On its way to another project or member it is there twice.
+    // During a move to a different project or member, the instance has two rows.
     .filter((other) => other.id !== instance.id && (uuid === undefined || other.config['volatile.uuid'] !== uuid) && isRival(other));
   for (const other of [instance, ...others])
     for (const [device, theirs] of bridgedNics(other)) {
       if (other === instance && device === name) continue;
-      // VLANs of nested interfaces end at the switch of OVN.
+      // On OVN, the VLANs of nested NICs end at the logical switch, so they do not separate addresses.
       const isApart = !isOverlay && (theirs['vlan'] ?? '') !== (nic['vlan'] ?? '');
       if (isApart || networkOf(view, other.project, theirs) !== network) continue;
       const shared = [...addressesOf(other, device, theirs).keys()].find((address) => own.has(address));
@@ -100,13 +100,13 @@ function takenAddress(
 const bridgedNics = ({ expandedDevices }: InstanceRecord): DeviceEntry[] =>
   devicesOfType(expandedDevices, 'nic').filter(([, nic]) => (nic['network'] ?? '') !== '' || nic['nictype'] === 'bridged');
 
-/** Bridges belong to the default project, whatever the instance's project has of its own. */
+/** Bridges belong to the default project, even if the instance's project has its own networks. */
 const networkOf = (view: View, project: string, nic: Device): string =>
   (nic['network'] ?? '') === ''
     ? `${DEFAULT_PROJECT}/${nic['parent']}`
     : `${effectiveProject(view, project, 'networks')}/${nic['network']}`;
 
-/** In the one form that an address is compared in, with what a message says of it. */
+/** The addresses of a NIC in canonical form, each with its description for an error message. */
 function addressesOf(instance: InstanceRecord, name: string, nic: Device): Map<string, string> {
   const addresses = new Map<string, string>();
   const hwaddr = (nic['hwaddr'] || instance.expandedConfig[`volatile.${name}.hwaddr`] || '').toLowerCase();

@@ -69,8 +69,8 @@ export class NicSpecs {
   }
 
   /**
-   * Virtual functions of cards for the interfaces that are to be one, by device.
-   * @param isNamed Whether a device has one. @throws Fault naming the device
+   * Allocates a virtual function for each SR-IOV NIC. @returns The interface names, by device.
+   * @param isNamed Whether a device has one already. @throws Fault naming the device
    */
   async functions({ project, expandedDevices }: DeviceOwner, isNamed: (device: string) => boolean): Promise<ReadonlyMap<string, string>> {
     const chosen = new Map<string, string>();
@@ -145,9 +145,9 @@ const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.rout
 const fixedAddresses = (nic: Device): string[] =>
   [nic['ipv4.address'] ?? '', nic['ipv6.address'] ?? ''].filter((address) => parseIp(address) !== undefined);
 
-/** The interface itself, or the VLAN of it that is asked for. @throws Fault `invalid` when the host does not have it */
+/** The parent interface, or its VLAN if the NIC sets one. @throws Fault `invalid` if the host does not have the parent */
 async function parentOf({ nictype, parent = '', vlan = '', gvrp = '' }: Device): Promise<Pick<NicSpec, 'parent' | 'parentVlan'>> {
-  // One that the instance has already is not on the host.
+  // A physical parent that the instance has already is no longer visible on the host.
   if (nictype !== 'physical' && (await hostInterfaceType(parent)) === undefined) throw invalid(`Parent device '${parent}' doesn't exist`);
   if (vlan === '') return { parent };
   const name = vlanInterfaceName(parent, vlan);
@@ -156,7 +156,7 @@ async function parentOf({ nictype, parent = '', vlan = '', gvrp = '' }: Device):
 
 const HOST_ADDRESSES = { ipv4: '169.254.0.1', ipv6: 'fe80::1' } as const;
 
-/** Of addresses of an ipvlan interface in mode `l2` that name none. */
+/** Default prefix lengths for the addresses of an ipvlan NIC in mode `l2`. */
 const L2_PREFIXES = { ipv4: 24, ipv6: 64 } as const;
 const MAIN_TABLE = '254';
 
@@ -188,7 +188,7 @@ function routedAddresses(nic: Device, uplink: string | undefined): RoutedAddress
   };
 }
 
-/** Of an ipvlan interface, which mostly needs none: its parent routes. */
+/** The gateway of an ipvlan NIC. Most need none, because the parent routes. */
 const gatewayOf = (gateway: string | undefined): string | undefined =>
   gateway === undefined || gateway === '' || gateway === 'auto' ? undefined : gateway;
 
@@ -198,8 +198,8 @@ function portVlans({ vlan = '', 'vlan.tagged': tagged = '' }: Device): PortVlans
 }
 
 /**
- * Names and addresses end up in the configuration and the commands of other programs, where a blank or a line break
- * would say something else. Volatile keys, which anybody may set, are looked at nowhere before.
+ * Names and addresses end up in the configuration and commands of other programs, where a space or a line break would inject text. This is
+ * the only check of the volatile keys, which clients may set.
  */
 function checked(nic: NicSpec): NicSpec {
   for (const [option, value, check] of [
@@ -218,7 +218,7 @@ function checked(nic: NicSpec): NicSpec {
 const hostNameOf = ({ expandedConfig }: Pick<DeviceOwner, 'expandedConfig'>, device: string, nic: Device): string =>
   WHOLE.has(nic['nictype'] ?? '') ? '' : (nic['host_name'] ?? expandedConfig[`volatile.${device}.host_name`] ?? '');
 
-/** Interfaces of the host keep their address, and ipvlan interfaces have their parent's, unless another one is asked for. */
+/** Unless `hwaddr` is set, a physical NIC keeps its MAC address, and an ipvlan NIC has that of its parent. */
 function hwaddrOf({ expandedConfig }: Pick<DeviceOwner, 'expandedConfig'>, device: string, nic: Device): string {
   if (isInfiniband(nic)) return '';
   return (
@@ -226,6 +226,6 @@ function hwaddrOf({ expandedConfig }: Pick<DeviceOwner, 'expandedConfig'>, devic
   );
 }
 
-/** Other interfaces have a MAC address. */
+/** For an InfiniBand NIC, `hwaddr` is the address of its port, not a MAC address. */
 const portAddressOf = (nic: Device): Pick<NicSpec, 'portAddress'> =>
   isInfiniband(nic) && nic['hwaddr'] ? { portAddress: nic['hwaddr'] } : {};

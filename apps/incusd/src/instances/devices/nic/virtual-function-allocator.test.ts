@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { VirtualFunctionAllocator } from './virtual-function-allocator.js';
 
-test('starts at once get different functions, and one that is free again is used again', async () => {
+test('concurrent starts get different virtual functions, and a released one is reused', async () => {
   let free = ['v0', 'v1'];
   const chooser = new VirtualFunctionAllocator(() => Promise.resolve(free));
   expect(await Promise.all([chooser.choose('eth1'), chooser.choose('eth1')])).toEqual(['v0', 'v1']);

@@ -1,14 +1,14 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 
-/** Picks virtual functions (SR-IOV) of cards for instances. */
+/** Allocates SR-IOV virtual functions to instances. */
 export class VirtualFunctionAllocator {
-  /** Those picked last come last: two instances that start at once get different ones. */
+  /** In order of allocation. The oldest is reused first, so concurrent starts get different functions. */
   private readonly picked = new Set<string>();
 
   constructor(private readonly free: (parent: string) => Promise<readonly string[]>) {}
 
-  /** @throws Fault `invalid` when the card has none, or none that is free */
+  /** @throws Fault `invalid` if the card has no free virtual function */
   async choose(parent: string): Promise<string> {
     const free = await this.free(parent);
     const name = free.find((one) => !this.picked.has(one)) ?? [...this.picked].find((one) => free.includes(one));

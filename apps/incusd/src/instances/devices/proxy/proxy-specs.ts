@@ -60,7 +60,7 @@ function addressOf(device: string, text = ''): ProxyAddress {
   return address;
 }
 
-/** Only an address that is the instance's for good: rewriting to any other could be meant for a neighbour. */
+/** Finds a static address of the instance. NAT to a dynamic address could reach a different instance later. */
 function fixedAddress({ expandedDevices }: Expanded, family: 4 | 6, wanted: string): [nic: string, address: string] | undefined {
   for (const [nic, options] of devicesOfType(expandedDevices, 'nic')) {
     const isReachable = (options['network'] ?? '') !== '' || ['bridged', 'routed'].includes(options['nictype'] ?? '');
