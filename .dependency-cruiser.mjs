@@ -28,6 +28,7 @@ const orders = {
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
     nics leases dns zones bgp listing lifecycle`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
+  'apps/incusd/src/instances/migration': 'live refresh server copy move',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
   'libs/client/src': 'resources web simplestreams',
   'libs/cluster/src': 'ports raft runtime memory',

@@ -23,13 +23,14 @@ import { ImageSweeper } from './images/image-sweeper.js';
 import { ImageRefreshService } from './images/remote/image-refresh.service.js';
 import { sftpRoute } from './files/sftp.upgrade.js';
 import { InstanceFiles } from './instances/files/instance-files.js';
-import { LiveConnections } from './instances/migration/live-connections.js';
-import { MoveReception } from './instances/migration/move-reception.service.js';
-import { liveMovesRoute, movesRoute } from './instances/migration/moves.upgrade.js';
+import { LiveConnections } from './instances/migration/live/live-connections.js';
+import { MoveReception } from './instances/migration/move/move-reception.service.js';
+import { liveMovesRoute, movesRoute } from './instances/migration/move/moves.upgrade.js';
 import { InstanceAclsReconciler } from './instances/update/instance-acls.reconciler.js';
 import { DescriptionKeeper } from './instances/backups/description-keeper.js';
 import { BackupSweeper } from './volumes/backups/backup-sweeper.js';
 import { InstanceBackupKind } from './instances/backups/instance-backup-kind.js';
+import { InstanceAutostart } from './instances/startup/instance-autostart.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
@@ -95,7 +96,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const warnings = nest.get(WarningsService);
   const overlays = nest.get(OverlayReconciler);
   const backups = nest.get(BackupSweeper);
-  const recovery = nest.get(InstanceRecovery);
+  const autostart = nest.get(InstanceAutostart);
   const https = nest.get(HttpsListener);
   const dns = nest.get(DnsServer);
   const bgp = nest.get(BgpSpeaker);
@@ -125,7 +126,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(UplinkWatch),
 
     { start: () => backups.start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind)]), stop: () => backups.stop() },
-    recovery,
+    nest.get(InstanceRecovery),
     nest.get(SharedInstances),
     nest.get(LeaseRenewer),
     nest.get(InstanceAclsReconciler),
@@ -157,7 +158,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     {
       async stop({ host }) {
         if (host) {
-          await recovery.stopAll();
+          await autostart.stopAll();
           await nest.get(NetworksReconciler).shutdown();
         }
         // At once: it must not bring up networks that were just shut down.
@@ -183,7 +184,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(HealingService),
     {
       start: () =>
-        void lifecycle.autostarts(recovery.autostart(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
+        void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
     },
   ];
 }

@@ -18,7 +18,7 @@ import { type Candidate, suitable } from '@incus/scheduler/placement.js';
 import { ClusterCpus } from '../instances/placement/cluster-cpus.service.js';
 import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
-import { wantsAutostart } from '../instances/startup/instance-recovery.js';
+import { wantsAutostart } from '../instances/startup/instance-autostart.js';
 import { GROUP_KEY, PlacementFacts } from '../instances/core/placement-facts.js';
 import { PlacementScriptlet } from '../instances/placement/placement-scriptlet.js';
 import { RemoteInstances } from '../instances/listing/remote-instances.service.js';

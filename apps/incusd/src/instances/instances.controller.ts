@@ -32,13 +32,13 @@ import { BackupImportService } from './backups/backup-import.service.js';
 import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { InstanceUpdateService } from './update/instance-update.service.js';
 import { putOf } from './update/edited-instance.js';
-import { InstanceCopyService } from './migration/instance-copy.service.js';
+import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
 import { PowerOperations } from './lifecycle/power-operations.service.js';
 import { InstancePostService } from './migration/instance-post.service.js';
-import { MemberCopies } from './migration/member-copies.service.js';
-import { MigrationSinkService } from './migration/migration-sink.service.js';
+import { MemberCopies } from './migration/copy/member-copies.service.js';
+import { MigrationSinkService } from './migration/server/migration-sink.service.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
@@ -81,8 +81,8 @@ export class InstancesController {
   async create(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @QueryOf query: URLSearchParams): Promise<Reply> {
     const target = query.get('target') ?? '';
     if (request.headers['content-type'] === 'application/octet-stream') {
-      const wish = { name: headerText(request, 'x-incus-name'), pool: headerText(request, 'x-incus-pool') };
-      return accepted(await this.imports.receive(caller, (request.body as Readable | undefined) ?? Readable.from([]), wish));
+      const options = { name: headerText(request, 'x-incus-name'), pool: headerText(request, 'x-incus-pool') };
+      return accepted(await this.imports.receive(caller, (request.body as Readable | undefined) ?? Readable.from([]), options));
     }
     const asked = decode(InstancesPostSchema, await readJson(request));
     const { node, post } = await this.placement.choose(caller, asked, target);

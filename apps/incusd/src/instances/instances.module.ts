@@ -14,6 +14,7 @@ import { ProfileUsers } from './core/profile-users.port.js';
 import { StorageModule } from '../storage/storage.module.js';
 import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
 import { BackupImportService } from './backups/backup-import.service.js';
+import { ImportPlanner } from './backups/import-planner.js';
 import { DescriptionKeeper } from './backups/description-keeper.js';
 import { BackupSettlement } from './backups/backup-settlement.js';
 import { InstanceBackupsController } from './backups/instance-backups.controller.js';
@@ -34,8 +35,14 @@ import { GuestEvents } from './guest/guest-events.js';
 import { DeviceMonitor } from './update/device-monitor.js';
 import { ImageDisks } from './create/image-disks.service.js';
 import { IdMaps } from './id-maps/id-maps.js';
-import { InstanceCopyService } from './migration/instance-copy.service.js';
+import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
+import { CopyPlanner } from './migration/copy/copy-planner.js';
+import { CopyRefresh } from './migration/copy/copy-refresh.service.js';
+import { VolumeCopier } from './migration/copy/volume-copier.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
+import { CreatePlanner } from './create/create-planner.js';
+import { NewInstancePlanner } from './create/new-instance-planner.js';
+import { NewInstanceWriter } from './create/new-instance-writer.js';
 import { RemoteInstancesController } from './remote-instances.controller.js';
 import { PoolScan } from './recover/pool-scan.service.js';
 import { RecoverController } from './recover/recover.controller.js';
@@ -63,6 +70,9 @@ import { HostPreparation } from './lifecycle/start/host-preparation.js';
 import { StartChecks } from './lifecycle/start/start-checks.js';
 import { StartRecords } from './lifecycle/start/start-records.js';
 import { InstanceRecovery } from './startup/instance-recovery.js';
+import { DriverReports } from './startup/driver-reports.js';
+import { GuestDiscovery } from './startup/guest-discovery.js';
+import { InstanceAutostart } from './startup/instance-autostart.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
 import { InstanceStateController } from './instance-state.controller.js';
 import { InstanceAccessController } from './access/instance-access.controller.js';
@@ -72,17 +82,31 @@ import { InstancesController } from './instances.controller.js';
 import { InstancesService } from './listing/instances.service.js';
 import { InstanceLogs } from './logs/instance-logs.js';
 import { LogsController } from './logs/logs.controller.js';
-import { InstanceMoves } from './migration/instance-moves.service.js';
+import { InstanceMoves } from './migration/move/instance-moves.service.js';
+import { InstanceRelocator } from './migration/move/instance-relocator.js';
+import { LocalMove } from './migration/move/local-move.js';
+import { MoveChecks } from './migration/move/move-checks.js';
+import { MoveCleanup } from './migration/move/move-cleanup.js';
+import { MoveDeparture } from './migration/move/move-departure.js';
+import { MovePlanner } from './migration/move/move-planner.js';
+import { MoveRecords } from './migration/move/move-records.js';
+import { MoveRestarts } from './migration/move/move-restarts.js';
+import { TargetStart } from './migration/move/target-start.js';
 import { InstancePostService } from './migration/instance-post.service.js';
-import { InstanceRefresh } from './migration/instance-refresh.service.js';
-import { MemberCopies } from './migration/member-copies.service.js';
+import { InstanceRefresh } from './migration/refresh/instance-refresh.service.js';
+import { MemberCopies } from './migration/copy/member-copies.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
-import { MigrationSinkService } from './migration/migration-sink.service.js';
-import { MigrationSourceService } from './migration/migration-source.service.js';
-import { LiveConnections } from './migration/live-connections.js';
-import { ServerHandover } from './migration/server-handover.service.js';
-import { LiveMoves } from './migration/live-moves.service.js';
-import { MoveReception } from './migration/move-reception.service.js';
+import { MigrationSinkService } from './migration/server/migration-sink.service.js';
+import { SinkCreation } from './migration/server/sink-creation.js';
+import { SinkPlanner } from './migration/server/sink-planner.js';
+import { SinkRefresh } from './migration/server/sink-refresh.js';
+import { SinkTransfer } from './migration/server/sink-transfer.js';
+import { SourceOffers } from './migration/server/source-offers.js';
+import { MigrationSourceService } from './migration/server/migration-source.service.js';
+import { LiveConnections } from './migration/live/live-connections.js';
+import { ServerHandover } from './migration/server/server-handover.service.js';
+import { LiveMoves } from './migration/live/live-moves.service.js';
+import { MoveReception } from './migration/move/move-reception.service.js';
 import { MoveSettlement } from './intents/move-settlement.js';
 import { PendingNames } from './core/pending-names.js';
 import { InstanceMetadataController } from './metadata/instance-metadata.controller.js';
@@ -96,6 +120,8 @@ import { RunningCopies } from './snapshots/running-copies.js';
 import { SnapshotRecovery } from './intents/snapshot-recovery.js';
 import { ScheduledStartupSnapshots } from './snapshots/startup-snapshots.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
+import { RestorePlanner } from './snapshots/restore-planner.js';
+import { SnapshotRollback } from './snapshots/snapshot-rollback.js';
 import { StartupSnapshots } from './core/startup-snapshots.port.js';
 import { SavedMemory } from './guest/saved-state.js';
 import { SpecBuilder } from './spec/spec-builder.js';
@@ -132,6 +158,7 @@ import { LostDisksService } from './guest/lost-disks.service.js';
   providers: [
     InstanceAclsReconciler,
     BackupImportService,
+    ImportPlanner,
     BackupSettlement,
     DescriptionKeeper,
     PoolScan,
@@ -156,15 +183,35 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     InstanceDeleteService,
     LiveUpdate,
     InstanceCopyService,
+    CopyPlanner,
+    CopyRefresh,
+    VolumeCopier,
     InstanceCreateService,
+    CreatePlanner,
+    NewInstancePlanner,
+    NewInstanceWriter,
     InstanceLogs,
     InstanceMetadataService,
     InstanceMoves,
+    InstanceRelocator,
+    LocalMove,
+    MoveChecks,
+    MoveCleanup,
+    MoveDeparture,
+    MovePlanner,
+    MoveRecords,
+    MoveRestarts,
+    TargetStart,
     InstancePostService,
     InstanceRefresh,
     InstanceRebuildService,
     MemberCopies,
     MigrationSinkService,
+    SinkCreation,
+    SinkPlanner,
+    SinkRefresh,
+    SinkTransfer,
+    SourceOffers,
     MigrationSourceService,
     LiveConnections,
     LiveMoves,
@@ -195,6 +242,9 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     DeviceMonitor,
     InstanceProfileUsers,
     InstanceRecovery,
+    DriverReports,
+    GuestDiscovery,
+    InstanceAutostart,
     InstanceRuntime,
     InstanceStateService,
     InstanceTemplates,
@@ -210,6 +260,8 @@ import { LostDisksService } from './guest/lost-disks.service.js';
     SnapshotRecovery,
     InstancePlaces,
     SnapshotRestoreService,
+    RestorePlanner,
+    SnapshotRollback,
     SavedMemory,
     InstanceDevices,
     SpecBuilder,

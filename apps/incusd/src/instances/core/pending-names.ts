@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
+import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
@@ -20,8 +21,14 @@ export class PendingNames {
     return () => void this.pending.delete(reserved);
   }
 
-  /** A random name that no instance has. */
-  free(project: string): string {
+  /** The requested name, or a random unused one if that is empty. @throws Fault `invalid` */
+  choose(project: string, requested: string): string {
+    const name = requested === '' ? this.unused(project) : requested;
+    requireName(instanceNameError, name);
+    return name;
+  }
+
+  private unused(project: string): string {
     for (;;) {
       const name = randomName();
       const exists = this.store.readNow((view) => findInstance(view, project, name)) !== undefined;

@@ -8,7 +8,7 @@ import type { StateKeeping } from '@incus/drivers/instance/capabilities/state-ke
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { InstanceAutostart } from '../startup/instance-autostart.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from './saved-state.js';
 
@@ -127,14 +127,14 @@ test('what a daemon left half-written is removed, and the machine that stood sti
 });
 
 test('a machine keeps its memory over a shutdown of the host, or is shut down where it cannot', async () => {
-  const recovery = slice.get(InstanceRecovery);
+  const host = slice.get(InstanceAutostart);
   expect(await setState('v1', 'start', false)).toBe('');
   for (const stateful of [true, false]) {
     const config = { 'boot.host_shutdown_action': 'stateful-stop', 'migration.stateful': String(stateful) };
     await slice.ok('PATCH', '/1.0/instances/v1', { config });
-    await recovery.stopAll();
+    await host.stopAll();
     expect(await v1()).toMatchObject({ status: 'Stopped', stateful });
-    await recovery.autostart(new AbortController().signal);
+    await host.startAll(new AbortController().signal);
     expect(await v1()).toMatchObject({ status: 'Running' });
     expect(restored.splice(0)).toEqual(stateful ? ['memory'] : []);
   }
@@ -160,10 +160,10 @@ test('a machine whose daemon died between the record and its end runs on, withou
 });
 
 test('a machine whose saved memory is missing says so, and boots with its host', async () => {
-  await slice.get(InstanceRecovery).stopAll();
+  await slice.get(InstanceAutostart).stopAll();
   rmSync(join(volumePath, 'state'));
   expect(await setState('v1', 'start', true)).toContain('is missing: start it with --stateless');
-  await slice.get(InstanceRecovery).autostart(new AbortController().signal);
+  await slice.get(InstanceAutostart).startAll(new AbortController().signal);
   expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
 });
 

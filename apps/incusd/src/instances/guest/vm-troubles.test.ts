@@ -12,7 +12,7 @@ import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-sl
 import { until } from '../../../../../test/fixtures/until.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { GuestProblems } from './guest-problems.js';
-import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { InstanceAutostart } from '../startup/instance-autostart.js';
 import { LostDisksService } from './lost-disks.service.js';
 import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
@@ -97,7 +97,7 @@ describe('a VM in a full pool', () => {
 
   test('does not delay the shutdown of the host', async () => {
     const asked = jest.spyOn(driver, 'requestShutdown');
-    await slice.get(InstanceRecovery).stopAll();
+    await slice.get(InstanceAutostart).stopAll();
     expect([(await shown('full')).status, asked.mock.calls.length]).toEqual(['Stopped', 0]);
   });
 });

@@ -40,6 +40,7 @@ export class MoveSettlement {
   private readonly underway = new Set<string>();
   private readonly timers = new Set<NodeJS.Timeout>();
   private isStopped = false;
+  private settlingNoted = Promise.resolve();
   /** Settles an end whose token begins with {@link NOT_OURS}: the rows cannot decide that one. Set by `ServerHandover`. */
   giveUp: (end: MoveEnd) => Promise<void> = () => Promise.reject(new Error('Live migration between servers is not set up'));
 
@@ -81,8 +82,17 @@ export class MoveSettlement {
     }
   }
 
-  /** Of an earlier run of the daemon. */
-  async settleNoted(): Promise<void> {
+  /** Begins to settle the moves that an earlier run of the daemon noted. That needs a quorum, so it runs in the background. */
+  start(): void {
+    this.settlingNoted = this.settleNoted();
+  }
+
+  /** Resolves when {@link start} has tried each noted move once. */
+  untilNotedSettled(): Promise<void> {
+    return this.settlingNoted;
+  }
+
+  private async settleNoted(): Promise<void> {
     for (const noted of this.local.volumeIntents()) {
       const end = endOf(noted);
       if (end !== undefined && !this.underway.has(end.token)) await this.settleOrRetry(end);

@@ -8,7 +8,8 @@ import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-sl
 import { until } from '../../../../../test/fixtures/until.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { OperationsService } from '../../operations/operations.service.js';
-import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { GuestDiscovery } from '../startup/guest-discovery.js';
+import { InstanceAutostart } from '../startup/instance-autostart.js';
 
 /** Instances that do not end when they are asked to, or do not answer at all. */
 
@@ -91,7 +92,7 @@ test('a host that goes down does not wait for a clean stop longer than the insta
   const asked = jest.spyOn(driver, 'requestShutdown').mockResolvedValue();
   const clean = await setState('stop');
   await until(() => asked.mock.calls.length > 0, 5_000, 'the clean stop to begin');
-  await slice.get(InstanceRecovery).stopAll();
+  await slice.get(InstanceAutostart).stopAll();
   expect(await slice.outcome(clean)).toBe('');
   expect((await shown()).status).toBe('Stopped');
 });
@@ -113,7 +114,7 @@ test('an instance that is ended while it is asked whether it responds again stay
   recover.mockReturnValueOnce(new Promise<InstanceHandle>((resolve) => (answer = resolve)));
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask', 'performance', 'Date'] });
   try {
-    await slice.get(InstanceRecovery).findAgain(instance);
+    await slice.get(GuestDiscovery).findAgain(instance);
     jest.advanceTimersByTime(5_000);
   } finally {
     jest.useRealTimers();

@@ -4,8 +4,8 @@ import type { InstancePost } from '@incus/api/instances/instance.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Caller, link } from '../../access/caller.js';
 import { demandInProject } from '../../access/authorizer.js';
+import { type Caller, link } from '../../access/caller.js';
 import { demandInstanceFiles, demandReferences } from '../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
@@ -13,12 +13,11 @@ import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRenameService } from '../update/instance-rename.service.js';
 import { InstancePlacement } from '../placement/instance-placement.service.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
-import { InstanceMoves } from './instance-moves.service.js';
-import { LiveMoves } from './live-moves.service.js';
-import { MigrationSourceService } from './migration-source.service.js';
+import { InstanceMoves } from './move/instance-moves.service.js';
+import { MigrationSourceService } from './server/migration-source.service.js';
 import type { Changes } from '../placement/relocation-plan.js';
 import { progressOn } from '../../volumes/migration/transfer-progress.js';
+import { MoveChecks } from './move/move-checks.js';
 
 /** `POST /1.0/instances/{name}`: other names, pools, projects and members, and the source of a migration to another server. */
 @Injectable()
@@ -26,10 +25,9 @@ export class InstancePostService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRenameService) private readonly renames: InstanceRenameService,
-    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePlacement) private readonly placement: InstancePlacement,
     @Inject(InstanceMoves) private readonly moves: InstanceMoves,
-    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
     @Inject(MigrationSourceService) private readonly sources: MigrationSourceService,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -42,10 +40,10 @@ export class InstancePostService {
     if (!post.migration) return this.rename(caller, instance, post);
     const newName = post.name === instance.name ? '' : post.name;
     const project = post.project === '' ? instance.project : post.project;
-    // First of all: what names are taken there is no business of others.
+    // Checked first, so that the caller cannot probe which names exist in that project.
     if (project !== instance.project) demandInProject(caller, 'can_create_instances', project);
     this.checkName(project, newName);
-    this.checkRunning(instance, post, target, newName);
+    this.checks.checkRequest(instance, post, target, newName);
     if (post.pool !== '' || post.project !== '' || target !== '') return this.move(caller, instance, post, target, newName);
     return this.sources.begin(
       caller,
@@ -74,9 +72,9 @@ export class InstancePostService {
       target === '' ? { node: undefined, group: '' } : await this.placement.chooseForMove(caller, instance, target, project, post.live);
     if (node?.id === this.thisMember.id) throw invalid('Requested target server is the same as current server');
     if (node?.state === 'evacuated' || node?.state === 'evacuating') throw new Fault('forbidden', 'Cluster member is evacuated');
-    // Who asks for a move without state has the instance stopped for it.
+    // For a stateless move to another member, a running instance is stopped and started again.
     const whileRunning = post.live ? 'live' : target === '' ? 'refuse' : 'restart';
-    if (node !== undefined) this.moves.check(instance, node, { whileRunning });
+    if (node !== undefined) this.checks.checkTarget(instance, node, { whileRunning });
     const changes: Changes = {
       name: newName === '' ? undefined : newName,
       project: post.project === '' ? undefined : post.project,
@@ -103,20 +101,6 @@ export class InstancePostService {
     requireName(instanceNameError, newName);
     if (this.store.readNow((view) => findInstance(view, project, newName)) !== undefined)
       throw conflict(`Name "${newName}" already in use`);
-  }
-
-  private checkRunning(instance: InstanceRecord, post: InstancePost, target: string, newName: string): void {
-    const isMoved = post.pool !== '' || post.project !== '' || target !== '';
-    if (!isMoved || !this.runtime.isRunning(instance.id)) return;
-    if (!post.live && target === '') throw invalid('Instance must be stopped to be moved statelessly');
-    if (post.pool !== '' && post.live && instance.type === 'container')
-      throw invalid('Storage pool change supported only by virtual-machines');
-    if (post.project !== '') throw invalid('Instance must be stopped to be moved across projects');
-    if (newName !== '') throw invalid('Instance must be stopped to change their names');
-    if (!post.live) return;
-    if ([post.Config, post.Devices, post.Profiles].some((changes) => Object.keys(changes ?? {}).length > 0))
-      throw invalid('Instance must be stopped to be changed while it moves');
-    this.live.check(instance, { isHere: target === '' });
   }
 }
 

@@ -30,7 +30,7 @@ import { refOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { withRootDisk } from '../backups/restore-plan.js';
 import { ConfigChecks } from '../admission/config-checks.js';
-import { InstanceRecovery } from '../startup/instance-recovery.js';
+import { GuestDiscovery } from '../startup/guest-discovery.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { type FoundInstance, type FoundVolume, PoolScan, type ScannedPool } from './pool-scan.service.js';
 import { insertRecovered, type Recovered } from './recovered-rows.js';
@@ -66,7 +66,7 @@ export class RecoverService {
     @Inject(PoolScan) private readonly scans: PoolScan,
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(InstanceRelinks) private readonly relinks: InstanceRelinks,
-    @Inject(InstanceRecovery) private readonly recovery: InstanceRecovery,
+    @Inject(GuestDiscovery) private readonly guests: GuestDiscovery,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -268,7 +268,7 @@ export class RecoverService {
     const instance: InstanceRecord = this.store.readNow((view) => getInstance(view, found.project, found.name));
     try {
       await this.relinks.relink(this.specs.volumeOf(instance));
-      await this.recovery.findAgain(instance);
+      await this.guests.findAgain(instance);
       return [];
     } catch (error) {
       this.log.error({ err: error, instance: found.name, project: found.project }, 'could not recover an instance completely');

@@ -11,7 +11,7 @@ import type { Caller } from '../../access/caller.js';
 import { filtered } from '../../http/list.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
-import { MigrationSourceService } from '../migration/migration-source.service.js';
+import { MigrationSourceService } from '../migration/server/migration-source.service.js';
 import { InstanceSnapshotsService } from './instance-snapshots.service.js';
 import { etagOfSnapshot } from '../listing/snapshot-render.js';
 

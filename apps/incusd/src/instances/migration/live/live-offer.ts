@@ -4,9 +4,9 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { CRIU_VM, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { MigrationLink } from '../../volumes/migration/migration-link.js';
+import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { rootDisk } from '../core/device-selectors.js';
+import { rootDisk } from '../../core/device-selectors.js';
 
 /** What two servers agree on before a running VM is migrated. Nothing has been transferred or paused when one of them refuses. */
 

@@ -3,23 +3,21 @@ import { Fault, notFound } from '@incus/base/fault.js';
 import type { InstancePost, InstancesPost } from '@incus/api/instances/instance.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
-import { getInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandInstanceFiles } from '../../access/referenced-objects.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import type { Operation } from '../../operations/operation.js';
-import { ServerCertificate } from '../../member/certificate.js';
-import { StoreOf } from '../../store.port.js';
-import { copiedConfig } from './instance-copy.service.js';
-import { MigrationSinkService } from './migration-sink.service.js';
+import type { Caller } from '../../../access/caller.js';
+import { demandInstanceFiles } from '../../../access/referenced-objects.js';
+import { ServerCertificate } from '../../../member/certificate.js';
+import { type Peers, PeersOf } from '../../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import type { Operation } from '../../../operations/operation.js';
+import { StoreOf } from '../../../store.port.js';
+import { MigrationSinkService } from '../server/migration-sink.service.js';
+import { copiedConfig, findSource, sourceNameOf } from './copy-source.js';
 
 /** The source answers as soon as it has looked the instance up. */
 const ANSWER_MS = 30_000;
 
-/** Copies of instances that are on other members of the cluster: migrations from there to here. */
+/** Copies an instance from another cluster member, by a migration from that member to this one. */
 @Injectable()
 export class MemberCopies {
   constructor(
@@ -30,17 +28,14 @@ export class MemberCopies {
     @ServerCertificate private readonly certificate: ServerCertificate,
   ) {}
 
-  /** @returns Undefined when the source is here: then it is no business of this. @throws Fault before any operation is made */
+  /** @returns Undefined if the source is on this member. @throws Fault before any operation is made */
   async begin(caller: Caller, post: InstancesPost): Promise<Operation | undefined> {
-    if (!this.thisMember.isClustered || (post.source.source ?? '') === '') return undefined;
-    const project = (post.source.project ?? '') === '' ? caller.project : (post.source.project ?? '');
-    const { parent, snapshot } = splitSnapshotName(post.source.source ?? '');
+    const source = sourceNameOf(caller, post);
+    if (!this.thisMember.isClustered || source.name === '') return undefined;
+    const { project } = source;
+    const { parent, snapshot } = splitSnapshotName(source.name);
     demandInstanceFiles(caller, project, parent);
-    const found = this.store.readNow((view) =>
-      snapshot === undefined
-        ? { instance: getInstance(view, project, parent), snapshot: undefined }
-        : getInstanceSnapshot(view, project, parent, snapshot),
-    );
+    const found = this.store.readNow((view) => findSource(view, source));
     const { instance } = found;
     if (instance.nodeId === this.thisMember.id) return undefined;
     const node = this.peers.find(instance.nodeId);

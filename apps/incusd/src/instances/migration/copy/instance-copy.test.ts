@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
-import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { type Answer, DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {

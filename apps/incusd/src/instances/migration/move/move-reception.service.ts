@@ -8,22 +8,22 @@ import { findStorageVolume } from '@incus/db/repositories/storage-volumes.reposi
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { Log } from '../../log.js';
-import { InstanceVolumeTransfers } from '../../storage/instance-volume-transfers.port.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
-import { IdMaps } from '../id-maps/id-maps.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceKey } from '../../access/qualified-names.js';
-import { InstanceDevices } from '../devices/instance-devices.js';
-import { SpecBuilder } from '../spec/spec-builder.js';
-import { LiveConnections } from './live-connections.js';
-import { LiveMoves } from './live-moves.service.js';
+import { IdMaps } from '../../id-maps/id-maps.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { instanceKey } from '../../../access/qualified-names.js';
+import { InstanceDevices } from '../../devices/instance-devices.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { LiveConnections } from '../live/live-connections.js';
+import { LiveMoves } from '../live/live-moves.service.js';
+import { type Peers, PeersOf } from '../../../member/peers.js';
+import { Log } from '../../../log.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../../store.port.js';
 import { agreeOn, type Offer, OfferSchema, refusalOf } from './move-protocol.js';
-import { type MoveEnd, MoveSettlement } from '../intents/move-settlement.js';
+import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
 import { watchPeer } from './peer-watch.js';
-import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 
 /** The member that offers an instance has committed what the offer speaks of: it is on its way here. */
 const CATCH_UP_MS = 10_000;

@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import type { Peers } from '../../member/peers.js';
-import type { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import type { Peers } from '../../../member/peers.js';
+import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 
 /** A transfer is not given up for a short failure: it may be long, and would begin again. */
 const PATIENCE = { silentMs: 30_000, waitedMs: 30_000 };

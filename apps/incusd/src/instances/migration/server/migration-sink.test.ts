@@ -9,9 +9,9 @@ import {
   type MigratedSnapshot,
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
-import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
-import { arrivingSnapshots } from './sink-plan.js';
+import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
+import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { arrivingSnapshots } from './arriving-snapshots.js';
 
 /** Whoever sends may be an enemy: whatever comes, the instance is there as a whole, or nothing of it is. */
 

@@ -1,6 +1,6 @@
-import type { UpgradeRoute } from '../../http/upgrades.js';
-import { INTERNAL_SOCKETS } from '../../member/internal-calls.js';
-import type { LiveConnections } from './live-connections.js';
+import type { UpgradeRoute } from '../../../http/upgrades.js';
+import { INTERNAL_SOCKETS } from '../../../member/internal-calls.js';
+import type { LiveConnections } from '../live/live-connections.js';
 import type { MoveReception } from './move-reception.service.js';
 
 /** Where other members bring their instances. Nobody else gets this far. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { type Answer, DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 
 let slice: DaemonSlice;
 beforeEach(async () => {

@@ -2,26 +2,26 @@ import { randomUUID } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findInstance, getInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import { isTrue } from '@incus/api/values/go-text.js';
+import { findInstance, getInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
-import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { LiveConnect } from '@incus/drivers/instance/capabilities/live-migration.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { MEMORY } from '@incus/drivers/instance/qemu/migration/live-transfer.js';
-import type { Caller } from '../../access/caller.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
-import type { MigrationLink } from '../../volumes/migration/migration-link.js';
-import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
-import { InstanceStartService } from '../lifecycle/instance-start.service.js';
-import { StopRecords } from '../lifecycle/stop-records.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
-import { SpecBuilder } from '../spec/spec-builder.js';
-import { liveStream } from './live-connections.js';
-import { LiveMoves } from './live-moves.service.js';
-import { type MoveEnd, MoveSettlement, NOT_OURS } from '../intents/move-settlement.js';
-import type { SinkPlan } from './sink-plan.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { Caller } from '../../../access/caller.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../../store.port.js';
+import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import { EphemeralRemover } from '../../core/ephemeral-remover.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import type { NewInstancePlan } from '../../create/new-instance-planner.js';
+import { type MoveEnd, MoveSettlement, NOT_OURS } from '../../intents/move-settlement.js';
+import { InstanceStartService } from '../../lifecycle/instance-start.service.js';
+import { StopRecords } from '../../lifecycle/stop-records.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { liveStream } from '../live/live-connections.js';
+import { LiveMoves } from '../live/live-moves.service.js';
 
 /**
  * Both ends of the live migration of a VM between servers that share no database. On the control connection:
@@ -83,7 +83,7 @@ export class ServerHandover {
    */
   async receive(
     caller: Caller,
-    { volume, instance }: SinkPlan,
+    { volume, instance }: NewInstancePlan,
     peer: MigrationLink,
     create: () => Promise<{ readonly released: Promise<void> }>,
     cancelled: AbortSignal,

@@ -18,20 +18,20 @@ import {
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { eventOf } from '../core/instance-events.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
-import { adoptedConfig } from '../core/own-identity.js';
-import { snapshotEvent } from '../listing/snapshot-render.js';
-import { SpecBuilder } from '../spec/spec-builder.js';
-import type { DescribedVolume } from '../../volumes/migration/migration-index.js';
-import { compareSnapshots } from '../../volumes/snapshots/compare-snapshots.js';
-import { Snapshots } from '../../volumes/snapshots/snapshots.js';
-import { InstanceSnapshotKind } from '../snapshots/instance-snapshot-kind.js';
+import type { Caller } from '../../../access/caller.js';
+import { InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
+import { LocalStoreOf, StoreOf } from '../../../store.port.js';
+import { eventOf } from '../../core/instance-events.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { adoptedConfig } from '../../core/own-identity.js';
+import { snapshotEvent } from '../../listing/snapshot-render.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import type { DescribedVolume } from '../../../volumes/migration/migration-index.js';
+import { compareSnapshots } from '../../../volumes/snapshots/compare-snapshots.js';
+import { Snapshots } from '../../../volumes/snapshots/snapshots.js';
+import { InstanceSnapshotKind } from '../../snapshots/instance-snapshot-kind.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
-import { DiskSizes } from '../guest/disk-sizes.js';
+import { DiskSizes } from '../../guest/disk-sizes.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {

@@ -1,0 +1,89 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { keysOfType } from '@incus/api/instances/instance-config.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { findInstance, type NewInstance } from '@incus/db/repositories/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { admit, layered, type Origin } from '../admission/instance-admission.js';
+import { idmapJson } from '../id-maps/id-map-json.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { missingVolatile } from '../devices/device-rules.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { randomMac } from '../devices/nic/random-mac.js';
+import type { DeviceOwner } from '../devices/device-type.js';
+import { IdMaps } from '../id-maps/id-maps.js';
+
+/** Everything about a new instance, decided before any work begins. */
+export interface NewInstancePlan {
+  readonly instance: NewInstance;
+  readonly volume: InstanceVolume;
+  readonly nics: DeviceOwner;
+  readonly ownerUid: number;
+}
+
+export interface Layer {
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** A new instance as the request describes it. Its own `config` and `devices` are what admission checks. */
+export interface Draft extends Omit<NewInstance, 'nodeId' | 'createdAt'> {
+  /** With its profiles applied. */
+  readonly expanded: Layer;
+}
+
+/** @returns The project that has the instance's profiles. @throws Fault `conflict` if the name is taken */
+export function requireFreeName(view: View, project: string, name: string): { readonly profileProject: string } {
+  if (findInstance(view, project, name) !== undefined) throw conflict(`Instance "${name}" already exists`);
+  return { profileProject: effectiveProject(view, project, 'profiles') };
+}
+
+/** The planning steps that creation, copy, incoming migration and backup import share. */
+@Injectable()
+export class NewInstancePlanner {
+  constructor(
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(IdMaps) private readonly idMaps: IdMaps,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @throws Fault if the configuration is invalid, or the project does not allow it */
+  admit(view: View, draft: Draft, origin?: Origin): void {
+    const { project, name, type, expanded } = draft;
+    admit(view, this.checks, { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(draft, expanded) }, origin);
+  }
+
+  /**
+   * Plans an admitted instance, with a UUID and the MAC addresses that it lacks.
+   * @param config What is stored instead of the draft's: that with the volatile keys of its source.
+   */
+  plan(view: View, { expanded, ...draft }: Draft, config: ConfigMap, uuid: string = randomUUID()): NewInstancePlan {
+    const identified = {
+      ...config,
+      'volatile.idmap.base': '0',
+      'volatile.uuid': uuid,
+      'volatile.uuid.generation': uuid,
+      ...missingVolatile(expanded.devices, expanded.config, () => randomMac(view, draft.project.name)),
+    };
+    return this.complete({ ...draft, config: identified, nodeId: this.thisMember.id, createdAt: new Date().toISOString() }, expanded);
+  }
+
+  /** As {@link plan}, for an admitted instance that has its identity already. */
+  complete(instance: NewInstance, expanded: Layer): NewInstancePlan {
+    const { name, type } = instance;
+    const project = instance.project.name;
+    const config = keysOfType(type, { ...instance.config, 'volatile.idmap.next': idmapJson(this.idMaps.of(type, expanded.config)) });
+    const { pool = '', size, 'size.state': stateSize } = rootDisk(expanded.devices)[1];
+    return {
+      instance: { ...instance, config },
+      volume: { pool, project, name, key: instanceKey(project, name), type, size, stateSize },
+      nics: { project, name, expandedDevices: expanded.devices, expandedConfig: { ...expanded.config, ...config } },
+      ownerUid: this.idMaps.rootUid(type, expanded.config),
+    };
+  }
+}

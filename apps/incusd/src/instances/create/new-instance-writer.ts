@@ -1,0 +1,67 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { getInstance, insertInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { InstanceDevices } from '../devices/instance-devices.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../store.port.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstancePlaces } from '../intents/instance-places.js';
+import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { PLAIN_START } from '../lifecycle/power-actions.js';
+import { snapshotEvent } from '../listing/snapshot-render.js';
+import type { NewInstancePlan } from './new-instance-planner.js';
+
+/** The parts of a creation that depend on the source of the instance. */
+export interface InstanceContent {
+  /** Oldest first. */
+  readonly snapshots: readonly Omit<NewInstanceSnapshot, 'instanceId'>[];
+  /** Makes the volume with its snapshots. Calls `made` as soon as the volume exists: any later failure removes it. */
+  makeVolume(made: () => void): Promise<void>;
+  /** Writes the rows of the volume and its snapshots, in the transaction that writes the instance. */
+  insertVolumeRows(tx: Tx): Promise<void>;
+}
+
+/**
+ * Carries out the plan of a new instance, whatever its source. The volume is made first and the rows last, so the instance exists
+ * completely or not at all. An intent note tells the next daemon which volume a crash left behind (decision 2).
+ */
+@Injectable()
+export class NewInstanceWriter {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstancePlaces) private readonly places: InstancePlaces,
+    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @Inject(InstanceDevices) private readonly devices: InstanceDevices,
+    @MemberNameOf private readonly memberName: MemberName,
+  ) {}
+
+  /** Makes the volume, reserves the NICs' addresses and writes the rows. A failure undoes all of it. */
+  async write(caller: Caller, { instance, volume, nics }: NewInstancePlan, content: InstanceContent): Promise<void> {
+    await this.places.creation(volume, async (undo) => {
+      await content.makeVolume(() => undo.add('remove the volume', () => this.volumes.remove(volume)));
+      await this.devices.reserve(nics, undo);
+      await this.store.transaction(async (tx) => {
+        const instanceId = await insertInstance(tx, instance);
+        for (const snapshot of content.snapshots) await insertInstanceSnapshot(tx, { ...snapshot, instanceId });
+        await content.insertVolumeRows(tx);
+        const context = { type: instance.type, 'storage-pool': volume.pool, location: this.memberName() };
+        tx.emit(eventOf(caller, 'instance-created', volume, context));
+        for (const { name } of content.snapshots) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
+      });
+    });
+  }
+
+  /** Writes the OVN ports of the new instance. A start also does that. */
+  writePorts({ nics }: NewInstancePlan): Promise<void> {
+    return this.devices.attach(nics);
+  }
+
+  async start(caller: Caller, { volume }: NewInstancePlan, signal: AbortSignal): Promise<void> {
+    const instance = await this.store.read((view) => getInstance(view, volume.project, volume.name));
+    await this.power.apply(caller, instance, PLAIN_START, signal);
+  }
+}

@@ -1,0 +1,93 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireVolumeOptions } from '@incus/db/repositories/admission/project-rules.js';
+import { listInstanceSnapshots } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { expand } from '@incus/db/repositories/instances.repository.js';
+import type { ProfileDefinition } from '@incus/db/repositories/profiles.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import { demandReferences } from '../../../access/referenced-objects.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../../store.port.js';
+import { ConfigChecks } from '../../admission/config-checks.js';
+import { withTrustedVolatile } from '../../admission/guarded-volatile.js';
+import { withOwnIdentity } from '../../core/own-identity.js';
+import { requestedProfiles } from '../../core/requested-profiles.js';
+import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../../create/new-instance-planner.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { copiedConfig, copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
+
+export interface CopyPlan extends NewInstancePlan {
+  readonly source: CopySource;
+  readonly profiles: readonly ProfileDefinition[];
+}
+
+/** Plans the copy of an instance or snapshot of this member. */
+@Injectable()
+export class CopyPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(NewInstancePlanner) private readonly planner: NewInstancePlanner,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+  ) {}
+
+  /** @throws Fault */
+  async plan(caller: Caller, post: InstancesPost, name: string): Promise<CopyPlan> {
+    const sourceName = sourceNameOf(caller, post);
+    const original = await this.store.read((view) => findSource(view, sourceName));
+    await this.checks.raw(post, original.snapshot ?? original.instance);
+    return this.store.read((view) => this.planInstance(view, caller, post, name, findSource(view, sourceName)));
+  }
+
+  private planInstance(view: View, caller: Caller, post: InstancesPost, name: string, source: CopySource): CopyPlan {
+    if (post.stateful && source.instance.name !== name) {
+      throw invalid(`Instance name cannot be changed during stateful copy (${quote(source.instance.name)} to ${quote(name)})`);
+    }
+    const project = getProject(view, caller.project);
+    const { profileProject } = requireFreeName(view, project.name, name);
+    const profileNames = post.profiles ?? source.instance.profiles;
+    const profiles = requestedProfiles(view, profileProject, profileNames);
+    const from = source.snapshot ?? source.instance;
+    const copied = copiedConfig(from.config);
+    // For a refresh, clients send the volatile keys of the source along.
+    const given = withTrustedVolatile(project, source.instance.type, { ...copied, ...post.config }, copied);
+    const own = {
+      config: withOwnIdentity(view, given),
+      devices: { ...from.devices, ...post.devices },
+    };
+    demandReferences(view, caller, project.name, { devices: own.devices, profiles: profileNames });
+    const { type, architecture } = source.instance;
+    const { ephemeral, description } = post;
+    const draft: Draft = {
+      ...{ project, profileProject, name, type, architecture, ephemeral, description, ...own },
+      profiles: profileNames,
+      expanded: expand(own, profiles),
+    };
+    this.planner.admit(view, draft, {
+      stored: { ...source.instance.expandedConfig, ...from.config },
+      knownDevices: { ...source.instance.expandedDevices, ...from.devices },
+      trusted: own.config,
+      snapshots: copiesSnapshots(post, source) ? listInstanceSnapshots(view, source.instance.id).length : 0,
+    });
+    const baseImage = post.source['base-image'] ?? '';
+    const plan = this.planner.plan(view, draft, {
+      'volatile.last_state.idmap': '[]',
+      ...own.config,
+      ...(baseImage === '' ? {} : { 'volatile.base_image': baseImage }),
+      'volatile.apply_template': 'copy',
+      'volatile.cloud-init.instance-id': randomUUID(),
+    });
+    const { stateSize: _, ...volume } = plan.volume;
+    this.volumes.checkPool(volume.pool);
+    const { config } = getStorageVolume(view, this.specs.volumeOf(source.instance));
+    requireVolumeOptions(view, { project: project.name, pool: volume.pool, config });
+    return { ...plan, volume, source, profiles };
+  }
+}

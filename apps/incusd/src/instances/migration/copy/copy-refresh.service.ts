@@ -1,0 +1,72 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid, notImplemented } from '@incus/base/fault.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type Caller, link } from '../../../access/caller.js';
+import { demandInstanceRefresh } from '../../../access/referenced-objects.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import type { Operation } from '../../../operations/operation.js';
+import { OperationsService } from '../../../operations/operations.service.js';
+import { StoreOf } from '../../../store.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { rootDisk } from '../../core/device-selectors.js';
+import { snapshotDevices } from '../../placement/relocation-plan.js';
+import { InstanceRefresh } from '../refresh/instance-refresh.service.js';
+import { copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
+import { VolumeCopier } from './volume-copier.js';
+
+/** `incus copy --refresh` within this member: an existing instance gets the source's current files and snapshots. */
+@Injectable()
+export class CopyRefresh {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceRefresh) private readonly refresh: InstanceRefresh,
+    @Inject(VolumeCopier) private readonly copier: VolumeCopier,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @returns Undefined if the request is not a refresh of an existing instance. @throws Fault before an operation is created */
+  begin(caller: Caller, post: InstancesPost, name: string): Operation | undefined {
+    const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
+    if (existing === undefined) return undefined;
+    const source = this.store.readNow((view) => findSource(view, sourceNameOf(caller, post)));
+    demandInstanceRefresh(caller, existing.name);
+    if (existing.nodeId !== this.thisMember.id) throw notImplemented('refreshing an instance of another member');
+    if (existing.id === source.instance.id) throw invalid('An instance cannot be refreshed from itself');
+    this.refresh.target(existing.id);
+    return this.operations.begin(caller, {
+      description: 'Creating instance',
+      project: existing.project,
+      resources: { instances: [link(existing.project, 'instances', existing.name)] },
+      run: (_operation, signal) =>
+        this.inTurns(source.instance.id, existing.id, () => this.carryOut(caller, post, existing.id, this.copier.current(source), signal)),
+    });
+  }
+
+  /** Takes the turns of both instances in the order of their IDs, so that two opposite refreshes cannot deadlock. */
+  private inTurns(source: number, target: number, work: () => Promise<void>): Promise<void> {
+    const turn = (id: number, inner: () => Promise<void>): Promise<void> =>
+      this.runtime.exclusive(id, id === source ? 'snapshot' : 'restore', inner);
+    const [first, second] = source < target ? [source, target] : [target, source];
+    return turn(first, () => turn(second, work));
+  }
+
+  private async carryOut(caller: Caller, post: InstancesPost, id: number, source: CopySource, signal: AbortSignal): Promise<void> {
+    const target = this.refresh.target(id);
+    const withSnapshots = copiesSnapshots(post, source);
+    const all = withSnapshots ? this.copier.snapshotsOf(source) : [];
+    const missing = withSnapshots ? await this.refresh.clear(caller, target, all, post.source.refresh_exclude_older === true) : [];
+    const described = this.copier.describeSnapshots(source);
+    const arriving = all
+      .filter(({ name }) => missing.includes(name))
+      .map((snapshot) => ({
+        row: { ...snapshot, devices: snapshotDevices(snapshot, target.profileContents, rootDisk(target.expandedDevices)) },
+        volume: described.get(snapshot.name) ?? { description: '', config: {} },
+      }));
+    const what = { source, snapshots: missing, allowInconsistent: post.source.allow_inconsistent };
+    await this.refresh.replace(caller, target, arriving, () => this.copier.replace(caller, what, target, signal));
+  }
+}

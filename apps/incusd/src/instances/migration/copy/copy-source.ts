@@ -1,0 +1,43 @@
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import { getInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+
+/** The instance or snapshot that is copied. */
+export interface CopySource {
+  readonly instance: InstanceRecord;
+  /** Undefined: the instance itself. */
+  readonly snapshot: InstanceSnapshotRecord | undefined;
+}
+
+export interface SourceName {
+  readonly project: string;
+  /** `INSTANCE` or `INSTANCE/SNAPSHOT`. */
+  readonly name: string;
+}
+
+export const sourceNameOf = (caller: Caller, { source }: InstancesPost): SourceName => ({
+  project: source.project || caller.project,
+  name: source.source ?? '',
+});
+
+export const copiesSnapshots = (post: InstancesPost, source: CopySource): boolean =>
+  source.snapshot === undefined && post.source.instance_only !== true;
+
+/** @throws Fault `not-found` */
+export function findSource(view: View, { project, name }: SourceName): CopySource {
+  const { parent, snapshot } = splitSnapshotName(name);
+  if (snapshot === undefined) return { instance: getInstance(view, project, parent), snapshot: undefined };
+  return getInstanceSnapshot(view, project, parent, snapshot);
+}
+
+/** A copy gets only those volatile keys of its source that describe the copied files. */
+export const copiedConfig = (config: ConfigMap): ConfigMap =>
+  Object.fromEntries(
+    Object.entries(config).filter(
+      ([key]) => !key.startsWith('volatile.') || key === 'volatile.base_image' || key === 'volatile.last_state.idmap',
+    ),
+  );

@@ -1,0 +1,76 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { withInstanceType } from '@incus/api/instances/instance-type.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { type Caller, link } from '../../../access/caller.js';
+import { demandInstanceFiles } from '../../../access/referenced-objects.js';
+import type { Operation } from '../../../operations/operation.js';
+import { OperationsService } from '../../../operations/operations.service.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { rootDisk } from '../../core/device-selectors.js';
+import { adoptedConfig } from '../../core/own-identity.js';
+import { PendingNames } from '../../core/pending-names.js';
+import { NewInstanceWriter } from '../../create/new-instance-writer.js';
+import { snapshotDevices } from '../../placement/relocation-plan.js';
+import { type CopyPlan, CopyPlanner } from './copy-planner.js';
+import { CopyRefresh } from './copy-refresh.service.js';
+import { copiesSnapshots, sourceNameOf } from './copy-source.js';
+import { VolumeCopier } from './volume-copier.js';
+
+/** `POST /1.0/instances` with a source of type `copy`: from an instance of this member or from one of its snapshots. */
+@Injectable()
+export class InstanceCopyService {
+  constructor(
+    @Inject(CopyPlanner) private readonly planner: CopyPlanner,
+    @Inject(PendingNames) private readonly names: PendingNames,
+    @Inject(VolumeCopier) private readonly copier: VolumeCopier,
+    @Inject(NewInstanceWriter) private readonly writer: NewInstanceWriter,
+    @Inject(CopyRefresh) private readonly refresh: CopyRefresh,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+  ) {}
+
+  /** @throws Fault before an operation is created */
+  async copy(caller: Caller, asked: InstancesPost): Promise<Operation> {
+    const post = withInstanceType(asked);
+    const source = sourceNameOf(caller, post);
+    if (source.name === '') throw invalid('Must specify a source instance');
+    demandInstanceFiles(caller, source.project, source.name);
+    const name = this.names.choose(caller.project, post.name);
+    const refresh = this.refresh.begin(caller, post, name);
+    if (refresh !== undefined) return refresh;
+    const plan = await this.planner.plan(caller, post, name);
+    const releaseName = this.names.reserve(caller.project, name);
+    return this.operations.begin(caller, {
+      description: 'Creating instance',
+      project: caller.project,
+      resources: { instances: [link(caller.project, 'instances', name), link(source.project, 'instances', source.name)] },
+      run: async (_operation, signal) => {
+        try {
+          await this.runtime.exclusive(plan.source.instance.id, 'snapshot', () => this.carryOut(caller, post, plan, signal));
+        } finally {
+          releaseName();
+        }
+        if (post.start) await this.writer.start(caller, plan, signal);
+      },
+    });
+  }
+
+  /** Must be called inside the source's turn. */
+  private async carryOut(caller: Caller, post: InstancesPost, plan: CopyPlan, signal: AbortSignal): Promise<void> {
+    const { instance, volume, nics } = plan;
+    const source = this.copier.current(plan.source);
+    const snapshots = copiesSnapshots(post, source) ? this.copier.snapshotsOf(source) : [];
+    const what = { source, snapshots: snapshots.map(({ name }) => name), allowInconsistent: post.source.allow_inconsistent };
+    await this.writer.write(caller, plan, {
+      snapshots: snapshots.map((snapshot) => ({
+        ...snapshot,
+        config: adoptedConfig(snapshot.config, instance.config),
+        devices: snapshotDevices(snapshot, plan.profiles, rootDisk(nics.expandedDevices)),
+      })),
+      makeVolume: (made) => this.copier.copy(caller, what, volume, plan.ownerUid, signal).then(made),
+      insertVolumeRows: (tx) => this.copier.copyRows(tx, what, volume),
+    });
+    await this.writer.writePorts(plan);
+  }
+}

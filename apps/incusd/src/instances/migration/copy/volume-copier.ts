@@ -1,0 +1,101 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
+import {
+  findInstanceSnapshot,
+  type InstanceSnapshotRecord,
+  listInstanceSnapshots,
+} from '@incus/db/repositories/instance-snapshots.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import { type CopiedVolume, type CopyOptions, InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../../store.port.js';
+import type { DescribedVolume } from '../../../volumes/migration/migration-index.js';
+import { IdMaps } from '../../id-maps/id-maps.js';
+import { RunningCopies } from '../../snapshots/running-copies.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import type { CopySource } from './copy-source.js';
+
+/** What is copied from a source, read inside the source's turn. */
+export interface VolumeCopy {
+  readonly source: CopySource;
+  /** Names of the source's snapshots, oldest first. */
+  readonly snapshots: readonly string[];
+  /** A running source is not frozen during the copy. */
+  readonly allowInconsistent: boolean;
+}
+
+/** Copies instance volumes within this member. Every method must be called inside the source's turn. */
+@Injectable()
+export class VolumeCopier {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(IdMaps) private readonly idMaps: IdMaps,
+    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
+  ) {}
+
+  /** Reads the source again: it may have been renamed or changed during the wait for its turn. */
+  current({ instance, snapshot }: CopySource): CopySource {
+    return this.store.readNow((view) => {
+      const found = findInstanceById(view, instance.id);
+      if (found === undefined) throw notFound('Instance not found');
+      const wanted = snapshot === undefined ? undefined : findInstanceSnapshot(view, instance.id, snapshot.name);
+      if (snapshot !== undefined && wanted === undefined) throw notFound('Instance_snapshot not found');
+      return { instance: found, snapshot: wanted };
+    });
+  }
+
+  snapshotsOf({ instance }: CopySource): InstanceSnapshotRecord[] {
+    return this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
+  }
+
+  /** Makes a new volume. Undoes itself on failure. */
+  copy(caller: Caller | undefined, what: VolumeCopy, to: InstanceVolume, ownerUid: number, signal: AbortSignal): Promise<void> {
+    return this.volumes.copy(this.volumeOf(what.source), to, what.snapshots, this.optionsFor(caller, what, ownerUid, signal));
+  }
+
+  /** Writes the rows of the volume that {@link copy} has made. */
+  copyRows(tx: Tx, what: VolumeCopy, to: InstanceVolume): Promise<void> {
+    return this.volumes.copyRows(tx, this.volumeOf(what.source), to, what.snapshots);
+  }
+
+  /** Replaces the content of the target's volume, for `InstanceRefresh.replace`. */
+  replace(caller: Caller, what: VolumeCopy, target: InstanceRecord, signal: AbortSignal): Promise<void> {
+    const options = this.optionsFor(caller, what, this.ownerUidOf(target), signal);
+    return this.volumes.replace(this.volumeOf(what.source), this.specs.volumeOf(target), what.snapshots, options);
+  }
+
+  /** The description and configuration of the source's volume snapshots, by name. */
+  describeSnapshots({ instance }: CopySource): ReadonlyMap<string, DescribedVolume> {
+    const rows = this.store.readNow((view) => listVolumeSnapshots(view, getStorageVolume(view, this.specs.volumeOf(instance)).id));
+    return new Map(rows.map(({ name, description, config }) => [name, { description, config }]));
+  }
+
+  /** The host UID that owns the volume of this instance. */
+  ownerUidOf({ type, expandedConfig }: InstanceRecord): number {
+    return this.idMaps.rootUid(type, expandedConfig);
+  }
+
+  private volumeOf({ instance, snapshot }: CopySource): CopiedVolume {
+    return { volume: this.specs.volumeOf(instance), snapshot: snapshot?.name };
+  }
+
+  private optionsFor(
+    caller: Caller | undefined,
+    { source, allowInconsistent }: VolumeCopy,
+    ownerUid: number,
+    signal: AbortSignal,
+  ): CopyOptions {
+    const freezes = source.snapshot === undefined && !allowInconsistent;
+    return {
+      ownerUid,
+      still: (copy) => (freezes ? this.copies.still(caller, source.instance, copy) : copy()),
+      signal,
+    };
+  }
+}

@@ -1,0 +1,59 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Caller } from '../../../access/caller.js';
+import type { InstanceMover } from '../../core/instance-move.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { afterRestart } from '../../lifecycle/failed-restart.js';
+import { InstanceRelocator } from './instance-relocator.js';
+import { MoveChecks } from './move-checks.js';
+import type { MoveOptions } from './move-planner.js';
+import { MoveRestarts } from './move-restarts.js';
+import { TargetStart } from './target-start.js';
+
+/**
+ * Moves instances to another member, pool or project. Called on the member that has the instance.
+ *
+ * At any time an instance is complete on exactly one member, which its row names. The volume is copied, one transaction changes the
+ * row, and then the old volume is removed. Both ends note their intent. After a failure or a crash, the row decides (`MoveSettlement`).
+ */
+@Injectable()
+export class InstanceMoves implements InstanceMover {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(InstanceRelocator) private readonly relocator: InstanceRelocator,
+    @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
+    @Inject(TargetStart) private readonly targetStart: TargetStart,
+  ) {}
+
+  moveAway(
+    caller: Caller | undefined,
+    instance: InstanceRecord,
+    target: NodeRecord,
+    { isLive, signal }: Parameters<InstanceMover['moveAway']>[3],
+  ): Promise<void> {
+    return this.move(caller, instance, target.name, { signal, whileRunning: isLive ? 'live' : 'refuse' });
+  }
+
+  /**
+   * @param toMember The target's name; this member's own name for a move to another pool or project.
+   * @throws Fault. The instance is then back where it was, and runs if it ran before.
+   */
+  async move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id'>, toMember: string, options: MoveOptions = {}): Promise<void> {
+    const signal = options.signal ?? new AbortController().signal;
+    const target = await this.checks.member(toMember);
+    const moved = await this.runtime.exclusive(given.id, 'move', async () => {
+      const instance = await this.checks.checkInTurn(given.id, target, options);
+      const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
+      if (wasRunning) await this.restarts.stop(instance);
+      try {
+        await this.relocator.relocate(caller, instance, target, options, signal);
+      } catch (error) {
+        throw wasRunning ? await afterRestart(error, this.restarts.startHere(caller, given.id, signal)) : error;
+      }
+      return { instance, wasRunning };
+    });
+    if (moved.wasRunning) await this.targetStart.startOrTakeBack(caller, moved.instance, target, signal);
+  }
+}

@@ -1,0 +1,36 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Caller } from '../../../access/caller.js';
+import { LocalMove } from './local-move.js';
+import { MoveCleanup } from './move-cleanup.js';
+import { MoveDeparture } from './move-departure.js';
+import { type MoveOptions, MovePlanner } from './move-planner.js';
+import { MoveRecords } from './move-records.js';
+
+/** Plans a move, carries it out by its route, and cleans up. It neither stops nor starts the instance. */
+@Injectable()
+export class InstanceRelocator {
+  constructor(
+    @Inject(MovePlanner) private readonly planner: MovePlanner,
+    @Inject(LocalMove) private readonly local: LocalMove,
+    @Inject(MoveDeparture) private readonly departure: MoveDeparture,
+    @Inject(MoveRecords) private readonly records: MoveRecords,
+    @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
+  ) {}
+
+  /** Must be called inside the instance's turn. */
+  async relocate(
+    caller: Caller | undefined,
+    instance: InstanceRecord,
+    target: NodeRecord,
+    options: MoveOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const planned = await this.planner.plan(instance, target, options);
+    if (planned.route === 'local') return this.cleanup.afterLocalMove(planned, await this.local.run(caller, planned, signal));
+    if (planned.route === 'rows-only') await this.records.handOver(caller, planned);
+    else await this.departure.run(caller, planned, signal);
+    await this.cleanup.afterDeparture(planned);
+  }
+}

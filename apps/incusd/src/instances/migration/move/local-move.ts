@@ -1,0 +1,64 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault } from '@incus/base/fault.js';
+import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { Caller } from '../../../access/caller.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
+import { BackupFiles, instancePlace } from '../../../volumes/backups/backup-files.js';
+import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
+import { VolumeCopier } from '../copy/volume-copier.js';
+import { LiveMoves } from '../live/live-moves.service.js';
+import type { PlannedMove } from './move-planner.js';
+import { MoveRecords } from './move-records.js';
+
+/** Moves a volume to another pool, project or name on this member. Both ends of the move are here. */
+@Injectable()
+export class LocalMove {
+  constructor(
+    @Inject(MoveRecords) private readonly records: MoveRecords,
+    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(VolumeCopier) private readonly copier: VolumeCopier,
+    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
+  ) {}
+
+  /** Must be called inside the instance's turn. @returns The new spec of an instance that kept running. */
+  async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<InstanceSpec | undefined> {
+    const { instance, plan, move, isLive, onProgress } = planned;
+    let running: InstanceSpec | undefined;
+    const { from, to } = plan;
+    if (from.pool === to.pool && from.key === to.key) throw conflict(`Instance "${to.name}" already exists`);
+    await this.settlement.settleEarlier(to);
+    if (await this.transfers.exists(to)) throw conflict(`Volume "${to.key}" is there already`);
+    const ends: readonly [MoveEnd, MoveEnd] = [
+      { volume: from, kind: 'departure', token: move.token },
+      { volume: to, kind: 'arrival', token: move.token },
+    ];
+    for (const end of ends) this.settlement.note(end);
+    let failure: Error = new Fault('internal', 'The instance did not move');
+    let belongsThere = false;
+    try {
+      await this.records.begin(planned);
+      const what = {
+        source: { instance, snapshot: undefined },
+        snapshots: plan.snapshots.map(({ name }) => name),
+        allowInconsistent: true,
+      };
+      await this.copier.copy(caller, what, to, this.copier.ownerUidOf(plan.after), signal);
+      if (isLive) running = await this.live.copyHere(instance, plan.after, { signal, onProgress });
+      await this.backups.follow(instancePlace(from.key), instancePlace(to.key));
+      await this.records.commit(caller, planned);
+    } catch (error) {
+      failure = error as Error;
+    } finally {
+      // The departure goes first, because it resumes a paused VM. If one end fails, the other is still settled.
+      const departure = this.settlement.settle(ends[0]);
+      const arrival = departure.catch(() => undefined).then(() => this.settlement.settle(ends[1]));
+      const [stayed, moved] = await Promise.all([departure, arrival]);
+      belongsThere = moved;
+      if (stayed) await this.backups.follow(instancePlace(to.key), instancePlace(from.key));
+    }
+    if (!belongsThere) throw failure;
+    return running;
+  }
+}

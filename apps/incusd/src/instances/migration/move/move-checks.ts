@@ -1,0 +1,80 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, notFound } from '@incus/base/fault.js';
+import type { InstancePost } from '@incus/api/instances/instance.js';
+import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type Peers, PeersOf } from '../../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { StoreOf } from '../../../store.port.js';
+import { ForeignObjects } from '../../../volumes/foreign-objects.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { LiveMoves } from '../live/live-moves.service.js';
+import type { MoveOptions } from './move-planner.js';
+
+/** Refuses moves that cannot work, before the instance is stopped or anything is copied. */
+@Injectable()
+export class MoveChecks {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @ForeignObjects private readonly foreign: ForeignObjects,
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @throws Fault `invalid` for a request that needs a stopped instance */
+  checkRequest(instance: InstanceRecord, post: InstancePost, target: string, newName: string): void {
+    const isMoved = post.pool !== '' || post.project !== '' || target !== '';
+    if (!isMoved || !this.runtime.isRunning(instance.id)) return;
+    if (!post.live && target === '') throw invalid('Instance must be stopped to be moved statelessly');
+    if (post.pool !== '' && post.live && instance.type === 'container')
+      throw invalid('Storage pool change supported only by virtual-machines');
+    if (post.project !== '') throw invalid('Instance must be stopped to be moved across projects');
+    if (newName !== '') throw invalid('Instance must be stopped to change their names');
+    if (!post.live) return;
+    if ([post.Config, post.Devices, post.Profiles].some((changes) => Object.keys(changes ?? {}).length > 0))
+      throw invalid('Instance must be stopped to be changed while it moves');
+    this.live.check(instance, { isHere: target === '' });
+  }
+
+  /** @throws Fault if the instance cannot move to this member now */
+  checkTarget(instance: InstanceRecord, target: NodeRecord, options: MoveOptions = {}): void {
+    if (target.id !== this.thisMember.id && this.store.readNow((view) => instanceBackups.list(view, instance.id)).length > 0)
+      throw invalid('Instances with backups cannot be moved');
+    const { whileRunning = 'refuse' } = options;
+    if (this.runtime.isRunning(instance.id) && whileRunning === 'refuse') throw invalid('Instance must be stopped to be moved statelessly');
+    if (this.runtime.isRunning(instance.id) && whileRunning === 'live')
+      this.live.check(instance, { isHere: target.id === this.thisMember.id });
+    if (!this.peers.isReachable(target)) throw invalid('Target cluster member is offline');
+  }
+
+  /** Repeats the checks inside the instance's turn. @returns The instance as it is now. */
+  async checkInTurn(id: number, target: NodeRecord, options: MoveOptions): Promise<InstanceRecord> {
+    const instance = await this.current(id);
+    this.checkTarget(instance, target, options);
+    // A volume that members share stays in place.
+    if (target.id === this.thisMember.id || !this.specs.isShared(instance))
+      await this.foreign.check(this.specs.volumeOf(instance), { action: 'move' });
+    return instance;
+  }
+
+  /** @param name Also the name of a server that is not clustered. @throws Fault `not-found` */
+  member(name: string): Promise<NodeRecord> {
+    return this.store.read(
+      (view) => (name === this.thisMember.name ? findNodeById(view, this.thisMember.id) : undefined) ?? getNode(view, name),
+    );
+  }
+
+  /** @throws Fault unless the instance is on this member */
+  async current(id: number): Promise<InstanceRecord> {
+    const instance = await this.store.read((view) => findInstanceById(view, id));
+    if (instance === undefined) throw notFound('Instance not found');
+    if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
+    return instance;
+  }
+}

@@ -1,0 +1,66 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceMove } from '@incus/db/repositories/instance-moves.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { StoreOf } from '../../../store.port.js';
+import { ConfigChecks } from '../../admission/config-checks.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { ClusterCpus } from '../../placement/cluster-cpus.service.js';
+import { type Changes, planRelocation, type Relocation } from '../../placement/relocation-plan.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+
+export interface MoveOptions extends Changes {
+  /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
+  readonly whileRunning?: 'refuse' | 'restart' | 'live';
+  readonly signal?: AbortSignal;
+  /** Gets the bytes that the current step has transferred. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+/** One attempt to move an instance. */
+export interface PlannedMove {
+  /** Before the move. */
+  readonly instance: InstanceRecord;
+  readonly plan: Relocation;
+  readonly move: InstanceMove;
+  readonly target: NodeRecord;
+  /** `local`: to another pool, project or name on this member. `rows-only`: a stopped instance on shared storage. */
+  readonly route: 'local' | 'rows-only' | 'transfer';
+  /** The instance runs, and keeps running. */
+  readonly isLive: boolean;
+  /** The target sees the volume. */
+  readonly isShared: boolean;
+  readonly onProgress: (bytes: number) => void;
+}
+
+/** Validates the instance as it will be after a move, and chooses the route. */
+@Injectable()
+export class MovePlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** Must be called inside the instance's turn. @throws Fault */
+  async plan(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
+    const plan = this.store.readNow((view) =>
+      planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks),
+    );
+    await this.checks.raw(plan.after, { config: instance.expandedConfig, devices: instance.expandedDevices });
+    const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };
+    const isInPlace = plan.from.pool === plan.to.pool && plan.from.key === plan.to.key;
+    const isLocal = target.id === this.thisMember.id;
+    const isShared = !isLocal && isInPlace && this.specs.isShared(instance);
+    const isLive = this.runtime.isRunning(instance.id);
+    if (isLive && !isLocal) await this.cpus.requireFit(instance, target);
+    const route = isLocal ? 'local' : isShared && !isLive ? 'rows-only' : 'transfer';
+    return { instance, plan, move, target, route, isLive, isShared, onProgress: options.onProgress ?? (() => undefined) };
+  }
+}

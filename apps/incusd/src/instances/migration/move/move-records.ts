@@ -1,0 +1,54 @@
+import { Injectable } from '@nestjs/common';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instance-moves.repository.js';
+import { deleteInstanceSnapshot, listInstanceSnapshots, setSnapshotDevices } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { updateInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { withConfig } from '../../core/with-config.js';
+import type { Caller } from '../../../access/caller.js';
+import { InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
+import { StoreOf } from '../../../store.port.js';
+import { eventOf } from '../../core/instance-events.js';
+import type { PlannedMove } from './move-planner.js';
+
+/** The transactions of a move. Committing a move and calling it off delete the same row, so only one of them succeeds. */
+@Injectable()
+export class MoveRecords {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+  ) {}
+
+  async begin({ move }: PlannedMove): Promise<void> {
+    await this.store.transaction(async (tx) => beginMove(tx, move));
+  }
+
+  /** @param changes Keys that the target has changed. */
+  async commit(caller: Caller | undefined, { instance, plan, move }: PlannedMove, changes: ConfigMap = {}): Promise<void> {
+    const { from, to } = plan;
+    const after = withConfig(plan.after, changes);
+    const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
+    await this.store.transaction(async (tx) => {
+      for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
+        if (kept.has(id)) continue;
+        await deleteInstanceSnapshot(tx, id);
+        await this.snapshots.removeRow(tx, from, name);
+      }
+      commitMove(tx, move, from, to, after);
+      await updateInstance(tx, instance.id, plan.profileProject, after);
+      if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
+      await instanceBackups.followOwner(tx, instance.id, to.name);
+      tx.emit(eventOf(caller, 'instance-updated', after));
+    });
+  }
+
+  /** The whole move of a stopped instance on shared storage. Both members follow the changed rows (`SharedInstances`). */
+  async handOver(caller: Caller | undefined, planned: PlannedMove): Promise<void> {
+    await this.begin(planned);
+    await this.commit(caller, planned).catch(async (error: unknown) => {
+      const isOpen = await this.store.transaction(async (tx) => callOffMove(tx, planned.move.token));
+      if (isOpen) throw error;
+    });
+  }
+}

@@ -1,0 +1,38 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Caller } from '../../../access/caller.js';
+import { Log } from '../../../log.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { InstanceRestartService } from '../../lifecycle/instance-restart.service.js';
+import { InstanceStopService, KILL } from '../../lifecycle/instance-stop.service.js';
+import { hostShutdownMs } from '../../lifecycle/power-actions.js';
+import { MoveChecks } from './move-checks.js';
+
+/** Stops a running instance for a stateless move, and starts it on this member again if the move fails. */
+@Injectable()
+export class MoveRestarts {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(InstanceStopService) private readonly stops: InstanceStopService,
+    @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Kills the guest after `boot.host_shutdown_timeout`. Must be called inside the instance's turn. */
+  async stop(instance: InstanceRecord): Promise<void> {
+    const timeoutMs = hostShutdownMs(instance);
+    if (timeoutMs > 0) {
+      await this.stops
+        .interrupt(instance, { force: false, timeoutMs })
+        .catch((error: unknown) => this.log.warn({ reason: messageOf(error), instance: instance.name }, 'clean shutdown failed'));
+    }
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
+  }
+
+  /** Must be called inside the instance's turn. */
+  async startHere(caller: Caller | undefined, id: number, signal: AbortSignal): Promise<void> {
+    await this.restarts.startAfterFailure(caller, await this.checks.current(id), signal);
+  }
+}

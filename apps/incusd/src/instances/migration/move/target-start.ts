@@ -1,0 +1,70 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, faultFrom, messageOf, notFound } from '@incus/base/fault.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
+import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db/repositories/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import type { MemberRequest } from '../../../member/member-client.js';
+import { type Peers, PeersOf } from '../../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { StoreOf } from '../../../store.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { PLAIN_START } from '../../lifecycle/power-actions.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { MoveRestarts } from './move-restarts.js';
+
+/** The target's start may include a snapshot. */
+const START_MS = 600_000;
+
+/** Starts a moved instance on its new member, and moves it back if it does not start there. */
+@Injectable()
+export class TargetStart {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @param before The instance before the move. @throws Fault if it does not start on the target */
+  async startOrTakeBack(caller: Caller | undefined, before: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<void> {
+    await this.startThere(caller, before.id, target).catch(async (error: unknown) => {
+      await this.takeBack(caller, before, target, signal).catch((cause: unknown) => {
+        throw new Fault('internal', `${messageOf(error)}, and does not come back: ${messageOf(cause)}`, {}, { cause });
+      });
+      throw error;
+    });
+  }
+
+  private async startThere(caller: Caller | undefined, id: number, target: NodeRecord): Promise<void> {
+    const instance = await this.store.read((view) => findInstanceById(view, id));
+    if (instance === undefined) throw notFound('Instance not found');
+    await this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body: PLAIN_START }, caller).catch((error: unknown) => {
+      throw faultFrom(`The instance does not start on cluster member "${target.name}"`, error);
+    });
+  }
+
+  /** Moves the instance back, restores its configuration and starts it here. */
+  private async takeBack(caller: Caller | undefined, before: InstanceRecord, from: NodeRecord, signal: AbortSignal): Promise<void> {
+    const there = await this.store.read((view) => findInstanceById(view, before.id));
+    if (there === undefined) throw notFound('Instance not found');
+    const { pool } = this.specs.volumeOf(before);
+    const body = { name: before.name, migration: true, live: false, pool: this.specs.volumeOf(there).pool === pool ? '' : pool };
+    const path = `${pathOf(there)}&target=${encodeURIComponent(this.thisMember.name)}`;
+    await this.askFor(from, { method: 'POST', path, body }, caller);
+    await this.store.transaction((tx) => updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), before));
+    await this.runtime.exclusive(before.id, 'start', () => this.restarts.startHere(caller, before.id, signal));
+  }
+
+  private async askFor(node: NodeRecord, request: MemberRequest, caller: Caller | undefined): Promise<void> {
+    const begun = await this.peers.ask<OperationRecord>(node, { ...request, timeoutMs: START_MS }, caller);
+    await this.peers.ended(node, begun, caller);
+  }
+}
+
+const pathOf = ({ name, project }: InstanceRecord, below = ''): string =>
+  `/1.0/instances/${encodeURIComponent(name)}${below}?project=${encodeURIComponent(project)}`;

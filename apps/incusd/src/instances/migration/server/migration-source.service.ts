@@ -1,0 +1,160 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { InstancePostTarget } from '@incus/api/instances/instance-migration.js';
+import { CRIU_NONE } from '@incus/drivers/storage/transport/migration-messages.js';
+import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { type Caller, link } from '../../../access/caller.js';
+import { demandInstanceFiles } from '../../../access/referenced-objects.js';
+import type { Operation } from '../../../operations/operation.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
+import { dialledOperation, type MigrationLink } from '../../../volumes/migration/migration-link.js';
+import { Migrations } from '../../../volumes/migration/migrations.js';
+import { offerVolume } from '../../../volumes/migration/negotiation.js';
+import { progressOn } from '../../../volumes/migration/transfer-progress.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { RunningCopies } from '../../snapshots/running-copies.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { LiveMoves } from '../live/live-moves.service.js';
+import { checkLiveAnswer, liveFields } from '../live/live-offer.js';
+import { ServerHandover } from './server-handover.service.js';
+import { type SentInstance, SourceOffers } from './source-offers.js';
+
+export interface SourceOptions {
+  /** Undefined: the target dials us. */
+  readonly target: InstancePostTarget | undefined;
+  readonly instanceOnly: boolean;
+  readonly allowInconsistent: boolean;
+  /** Live migration: with the guest's memory. */
+  readonly live: boolean;
+}
+
+/** The source of a migration to another server, ours or stock Incus. */
+@Injectable()
+export class MigrationSourceService {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SourceOffers) private readonly offers: SourceOffers,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(LiveMoves) private readonly live: LiveMoves,
+    @Inject(ServerHandover) private readonly handover: ServerHandover,
+    @Inject(Migrations) private readonly migrations: Migrations,
+    @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
+  ) {}
+
+  /** @throws Fault before any operation is made */
+  begin(caller: Caller, sent: SentInstance, options: SourceOptions): Operation {
+    const { instance, snapshot } = sent;
+    demandInstanceFiles(caller, instance.project, instance.name);
+    const isLive = options.live && snapshot === undefined && this.runtime.isRunning(instance.id);
+    if (isLive) this.live.checkForServer(instance);
+    this.transfers.types(this.specs.volumeOf(instance));
+    const names = snapshot === undefined ? ['instances', instance.name] : ['instances', instance.name, 'snapshots', snapshot.name];
+    return this.migrations.send(caller, {
+      description: snapshot === undefined ? 'Migrating instance' : 'Transferring snapshot',
+      project: instance.project,
+      resources: { instances: [link(instance.project, ...names)] },
+      dialled: options.target === undefined ? undefined : dialledOperation(options.target),
+      isLive,
+      send: (peer, running, signal) =>
+        this.runtime.exclusive(instance.id, isLive ? 'move' : 'snapshot', () =>
+          isLive
+            ? this.sendLive(this.offers.current(sent), options, peer, running, signal)
+            : this.send(caller, this.offers.current(sent), options, peer, running, signal),
+        ),
+    });
+  }
+
+  /** Must be called inside the instance's turn. Snapshots and files go first, then QEMU sends disk and memory. */
+  private async sendLive(
+    sent: SentInstance,
+    options: SourceOptions,
+    peer: MigrationLink,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { instance } = sent;
+    this.runtime.requireHandle(instance.id);
+    this.live.checkForServer(instance);
+    await this.live.movableSpec(instance);
+    const volume = this.specs.volumeOf(instance);
+    const { type, snapshots, outcome } = await offerVolume(peer, {
+      ...(await this.offers.offerOf(sent, options)),
+      ...liveFields(instance),
+      types: this.transfers.types(volume).filter(({ method }) => method === 'disk'),
+      check: checkLiveAnswer,
+    });
+    peer.watch();
+    const order = { signal, onProgress: progressOn(operation, instance.name) };
+    try {
+      const how = { channel: peer.fs, type, snapshots, refresh: false, allowInconsistent: true, isDiskLater: true };
+      await this.transfers.send(volume, undefined, { ...order, ...how });
+      await this.handover.send(instance, peer, outcome, order);
+    } catch (error) {
+      // An internal error here is mostly a connection that the target has closed.
+      if (error instanceof Fault && error.kind !== 'internal') throw error;
+      throw (await failureWithin(outcome, LIVE_REASON_MS)) ?? error;
+    }
+  }
+
+  /** Must be called inside the instance's turn. */
+  private async send(
+    caller: Caller,
+    sent: SentInstance,
+    options: SourceOptions,
+    peer: MigrationLink,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { instance, snapshot } = sent;
+    const volume = this.specs.volumeOf(instance);
+    const withSnapshots = snapshot === undefined && !options.instanceOnly;
+    const runs = snapshot === undefined && this.runtime.isRunning(instance.id);
+    const offer = { ...(await this.offers.offerOf(sent, options)), criu: runs ? CRIU_NONE : undefined };
+    const { type, refresh, answer, outcome, ...accepted } = await offerVolume(peer, offer);
+    const order = {
+      channel: peer.fs,
+      type,
+      refresh,
+      volumeOnly: !withSnapshots,
+      allowInconsistent: options.allowInconsistent,
+      signal,
+      onProgress: progressOn(operation, instance.name),
+    };
+    const passes = runs && type.method === 'rsync' && answer.criu === CRIU_NONE ? 2 : 1;
+    const transfer = async (pass: number): Promise<void> => {
+      const send = (): Promise<void> =>
+        this.transfers.send(volume, snapshot?.name, { ...order, snapshots: pass === 0 ? accepted.snapshots : [] });
+      // Files may change during the first pass; the second pass, with the guest frozen, corrects them.
+      const mayChange = snapshot !== undefined || options.allowInconsistent || isStream(type.method);
+      await (!mayChange && pass === passes - 1 ? this.copies.still(caller, instance, send) : send());
+    };
+    try {
+      for (let pass = 0; pass < passes; pass++) await transfer(pass);
+    } catch (error) {
+      // The target's reason is more useful than the broken connection seen here.
+      throw (await failureWithin(outcome, REASON_MS)) ?? error;
+    }
+    await outcome;
+  }
+}
+
+/** A target reports its failure at once. */
+const REASON_MS = 2_000;
+/** The target of a live migration deletes its instance first. */
+const LIVE_REASON_MS = 10_000;
+
+/** The Fault that a promise rejects with, if it does so in time. */
+async function failureWithin(promise: Promise<unknown>, timeoutMs: number): Promise<Fault | undefined> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<undefined>((resolve) => {
+    timer = setTimeout(() => resolve(undefined), timeoutMs);
+  });
+  const failure = promise.then(
+    () => undefined,
+    (error: unknown) => (error instanceof Fault ? error : undefined),
+  );
+  const first = await Promise.race([failure, late]);
+  clearTimeout(timer);
+  return first;
+}

@@ -1,0 +1,94 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import { architectureId, architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { expand } from '@incus/db/repositories/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import { demandReferences } from '../../../access/referenced-objects.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../../store.port.js';
+import { ConfigChecks, type Known } from '../../admission/config-checks.js';
+import { withTrustedVolatile } from '../../admission/guarded-volatile.js';
+import { isOfThePast } from '../../backups/restore-plan.js';
+import { requireForeignMemory } from '../../core/arriving-state.js';
+import { withOwnIdentity } from '../../core/own-identity.js';
+import { requestedProfiles } from '../../core/requested-profiles.js';
+import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../../create/new-instance-planner.js';
+import { requireMovable } from '../live/live-moves.service.js';
+
+/** Plans a new instance that arrives by migration. */
+@Injectable()
+export class SinkPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(NewInstancePlanner) private readonly planner: NewInstancePlanner,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @throws Fault */
+  async plan(caller: Caller, post: InstancesPost, name: string, known: Known): Promise<NewInstancePlan> {
+    const type = post.type === '' ? 'container' : post.type;
+    await this.checks.runnable(type);
+    if (post.instance_type !== '') throw notImplemented('instance types (instance_type)');
+    const pools = this.volumes.poolNames();
+    const plan = await this.store.read((view) => {
+      const project = getProject(view, caller.project);
+      const { profileProject } = requireFreeName(view, project.name, name);
+      const profileNames = post.profiles ?? ['default'];
+      const profiles = requestedProfiles(view, profileProject, profileNames);
+      const devices = withRoot(post.devices, expand({ config: {}, devices: post.devices }, profiles).devices, pools);
+      const own = { config: withOwnIdentity(view, withTrustedVolatile(project, type, post.config)), devices };
+      const { ephemeral, description } = post;
+      const draft: Draft = {
+        ...{ project, profileProject, name, type, ephemeral, description, ...own },
+        architecture: architectureId(architectureName(post.architecture === '' ? architectureOfNode(process.arch) : post.architecture)),
+        profiles: profileNames,
+        expanded: expand(own, profiles),
+      };
+      const { config: stored = {}, devices: knownDevices = {}, isArriving = false } = known;
+      this.planner.admit(view, draft, { stored, knownDevices, isArriving, trusted: own.config });
+      return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
+    });
+    this.store.readNow((view) => demandReferences(view, caller, caller.project, plan.instance));
+    this.volumes.checkPool(plan.volume.pool);
+    if (post.source.live === true) {
+      if (this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
+      requireForeignMemory(this.store.readNow((view) => getProject(view, caller.project)));
+      requireMovable(plan.nics, () => false);
+    }
+    return plan;
+  }
+}
+
+function arrivingConfig(config: ConfigMap, { source }: InstancesPost): ConfigMap {
+  const baseImage = source['base-image'] ?? '';
+  return {
+    'volatile.cloud-init.instance-id': randomUUID(),
+    ...Object.fromEntries(Object.entries(config).filter(([key]) => !isOfThePast(key))),
+    ...(baseImage === '' ? {} : { 'volatile.base_image': baseImage }),
+    'volatile.apply_template': 'copy',
+    'volatile.last_state.idmap': '[]',
+  };
+}
+
+/** If the server has exactly one pool, an instance without a root disk or without its pool gets that one. */
+function withRoot(devices: DevicesMap, expanded: DevicesMap, pools: readonly string[]): DevicesMap {
+  const root = Object.entries(devices).find(([, device]) => device['type'] === 'disk' && device['path'] === '/');
+  const [only, ...others] = pools;
+  if (root !== undefined) {
+    if ((root[1]['pool'] ?? '') !== '' || only === undefined || others.length > 0) return devices;
+    return { ...devices, [root[0]]: { ...root[1], pool: only } };
+  }
+  if (Object.values(expanded).some((device) => device['type'] === 'disk' && device['path'] === '/')) return devices;
+  if (only === undefined || others.length > 0) throw invalid("Can't find a storage pool for the instance to use");
+  let name = 'root';
+  for (let number = 0; devices[name] !== undefined; number++) name = `root${number}`;
+  return { ...devices, [name]: { type: 'disk', path: '/', pool: only } };
+}

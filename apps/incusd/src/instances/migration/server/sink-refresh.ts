@@ -1,0 +1,61 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notImplemented } from '@incus/base/fault.js';
+import type { InstancesPost } from '@incus/api/instances/instance.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { Caller } from '../../../access/caller.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import type { Operation } from '../../../operations/operation.js';
+import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { IdMaps } from '../../id-maps/id-maps.js';
+import { SpecBuilder } from '../../spec/spec-builder.js';
+import { checkLiveOffer } from '../live/live-offer.js';
+import { type ArrivingSnapshot, InstanceRefresh } from '../refresh/instance-refresh.service.js';
+import { type SinkSteps, SinkTransfer } from './sink-transfer.js';
+
+/** Receives a migration into an existing instance, which gets new files and snapshots and keeps its configuration. */
+@Injectable()
+export class SinkRefresh {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstanceRefresh) private readonly refresh: InstanceRefresh,
+    @Inject(SinkTransfer) private readonly transfer: SinkTransfer,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(IdMaps) private readonly idMaps: IdMaps,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @throws Fault if the instance runs, or is on another member */
+  prepare(caller: Caller, post: InstancesPost, existing: InstanceRecord): SinkSteps {
+    if (existing.nodeId !== this.thisMember.id) throw notImplemented('refreshing an instance of another member');
+    this.refresh.target(existing.id);
+    return {
+      receive: (peer, operation, signal) =>
+        this.runtime.exclusive(existing.id, 'restore', () => this.receive(caller, post, existing.id, peer, operation, signal)),
+    };
+  }
+
+  private async receive(
+    caller: Caller,
+    post: InstancesPost,
+    id: number,
+    peer: MigrationLink,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const instance = this.refresh.target(id);
+    const volume = this.specs.volumeOf(instance);
+    const offer = await peer.receiveHeader();
+    checkLiveOffer(peer, offer, undefined);
+    const offered = this.transfer.snapshotsIn(offer, volume);
+    await this.transfer.validate(instance.project, instance, offered);
+    const excludeOlder = post.source.refresh_exclude_older === true;
+    const missing = post.source.instance_only === true ? [] : await this.refresh.clear(caller, instance, offered, excludeOlder);
+    const snapshots = offered.filter(({ name }) => missing.includes(name));
+    const withSnapshots = offered.length > 0 && post.source.instance_only !== true;
+    const agreed = await this.transfer.agree(peer, offer, volume, { snapshots, refresh: true, withSnapshots });
+    const arriving = snapshots.map((row): ArrivingSnapshot => ({ row, volume: this.transfer.describe(volume, agreed, row.name) }));
+    const how = { ownerUid: this.idMaps.rootUid(instance.type, instance.expandedConfig), operation, signal };
+    await this.refresh.replace(caller, instance, arriving, () => this.transfer.receive(peer, volume, agreed, how));
+  }
+}

@@ -1,0 +1,121 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid, notFound } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { ORIGIN_KEY } from '@incus/db/repositories/evacuation-origins.repository.js';
+import { findInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { isNicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
+import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { demandReferences } from '../../access/referenced-objects.js';
+import { StoreOf } from '../../store.port.js';
+import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { withTrustedVolatile } from '../admission/guarded-volatile.js';
+import { admit } from '../admission/instance-admission.js';
+import { rootDisk, rootPool } from '../core/device-selectors.js';
+import { withOwnIdentity } from '../core/own-identity.js';
+import { GROUP_KEY } from '../core/placement-facts.js';
+import { withRootDisk } from '../placement/relocation-plan.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { READY_KEY, withVolatile } from '../spec/volatile-keys.js';
+
+export interface RestoreRequest {
+  /** The snapshot, with or without the instance's name in front. */
+  readonly name: string;
+  readonly stateful: boolean;
+  /** Restores the files and keeps the configuration. */
+  readonly diskOnly: boolean;
+}
+
+export interface RestorePlan {
+  readonly instance: InstanceRecord;
+  /** The instance after the restore. */
+  readonly restored: InstanceRecord;
+  /** `stateful` is true only if its saved state is restored as well. */
+  readonly snapshot: InstanceSnapshotRecord;
+}
+
+/** Works out and validates what an instance will be after a snapshot is restored. */
+@Injectable()
+export class RestorePlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @ForeignObjects private readonly foreign: ForeignObjects,
+  ) {}
+
+  /** Must be called inside the instance's turn. @throws Fault */
+  async plan(caller: Caller, instanceId: number, { name, stateful, diskOnly }: RestoreRequest): Promise<RestorePlan> {
+    const instance = this.current(instanceId);
+    const snapshotName = name.includes('/') ? name.slice(name.indexOf('/') + 1) : name;
+    const snapshot = this.store.readNow((view) => findInstanceSnapshot(view, instanceId, snapshotName));
+    // Not `not-found`, which clients would take to mean the instance.
+    if (snapshot === undefined || (name.includes('/') && !name.startsWith(`${instance.name}/`))) {
+      throw invalid(`Snapshot ${name.includes('/') ? name : `${instance.name}/${name}`} does not exist`);
+    }
+    if (stateful && !snapshot.stateful) throw invalid('Stateful snapshot restore requested but snapshot is stateless');
+    const restored = diskOnly ? nextGeneration(instance) : this.store.readNow((view) => restoredFrom(view, instance, snapshot));
+    this.store.readNow((view) => demandReferences(view, caller, instance.project, restored, instance));
+    if (rootPool(restored.expandedDevices) !== rootPool(instance.expandedDevices)) {
+      throw invalid('Cannot update root disk device pool name');
+    }
+    const stored = { ...instance.expandedConfig, ...snapshot.config };
+    const origin = {
+      before: instance,
+      stored,
+      knownDevices: { ...instance.expandedDevices, ...snapshot.devices },
+      trusted: restored.config,
+    };
+    this.store.readNow((view) => admit(view, this.checks, restored, origin));
+    await this.checks.knownToMembers(restored, instance);
+    await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
+    return { instance, restored, snapshot: { ...snapshot, stateful } };
+  }
+
+  current(instanceId: number): InstanceRecord {
+    const instance = this.store.readNow((view) => findInstanceById(view, instanceId));
+    if (instance === undefined) throw notFound('Instance not found');
+    return instance;
+  }
+}
+
+/** Keys about the current state. A restore keeps them as they are. */
+const CURRENT_STATE_KEYS = ['volatile.last_state.power', READY_KEY, ORIGIN_KEY, GROUP_KEY];
+const isCurrentState = (key: string): boolean => CURRENT_STATE_KEYS.includes(key) || isNicAddressesKey(key);
+/** Names of host interfaces are chosen at each start. */
+const HOST_NAME = /^volatile\..+\.host_name$/;
+
+/** A new generation ID tells the guest that it was rolled back. */
+function nextGeneration(instance: InstanceRecord): InstanceRecord {
+  const generation = { 'volatile.uuid.generation': randomUUID() };
+  return {
+    ...instance,
+    config: { ...instance.config, ...generation },
+    expandedConfig: { ...instance.expandedConfig, ...generation },
+  };
+}
+
+/** The instance with the snapshot's configuration and a new generation ID. */
+function restoredFrom(view: View, instance: InstanceRecord, snapshot: InstanceSnapshotRecord): InstanceRecord {
+  const trusted = withTrustedVolatile(getProject(view, instance.project), instance.type, snapshot.config, instance.config);
+  const remembered = Object.entries(trusted).filter(([key]) => !isCurrentState(key) && !HOST_NAME.test(key));
+  const present = Object.entries(instance.config).filter(([key]) => isCurrentState(key));
+  const config: ConfigMap = {
+    ...withOwnIdentity(view, Object.fromEntries([...remembered, ...present]), instance),
+    'volatile.uuid.generation': randomUUID(),
+  };
+  const devices = withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));
+  const expanded = expand({ config, devices }, instance.profileContents);
+  return withVolatile(view, {
+    ...instance,
+    description: snapshot.description,
+    config,
+    devices,
+    expandedConfig: expanded.config,
+    expandedDevices: expanded.devices,
+  });
+}

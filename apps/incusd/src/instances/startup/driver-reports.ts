@@ -1,0 +1,37 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { DriverEvents } from '@incus/drivers/instance/driver.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { GuestProblems } from '../guest/guest-problems.js';
+import { LostDisksService } from '../guest/lost-disks.service.js';
+import { GuestEndService } from '../lifecycle/guest-end.service.js';
+import { PowerTurns } from '../lifecycle/power-turns.js';
+import { StartScriptlet } from '../lifecycle/start-scriptlet.js';
+
+/** Connects the instance drivers to the services that handle their reports. */
+@Injectable()
+export class DriverReports {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(GuestEndService) private readonly ends: GuestEndService,
+    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(GuestProblems) private readonly problems: GuestProblems,
+    @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
+    @Inject(StartScriptlet) private readonly scriptlet: StartScriptlet,
+  ) {}
+
+  async open(): Promise<void> {
+    const events: DriverEvents = {
+      stopped: (instance, target) => this.ends.onStopped(instance.id, target),
+      failing: (instance, isFailing) => this.turns.onFailing(instance.id, isFailing),
+      problem: (instance, problem) => this.problems.follow(instance.id, problem),
+      diskLost: (instance, loss, concerns) => this.lostDisks.follow(instance.id, loss, concerns),
+      atStage: this.scriptlet.atStage,
+    };
+    for (const driver of this.runtime.allDrivers) await driver.open(events);
+  }
+
+  async close(): Promise<void> {
+    this.problems.stop();
+    for (const driver of this.runtime.allDrivers) await driver.close();
+  }
+}
