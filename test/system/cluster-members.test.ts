@@ -117,7 +117,7 @@ describe('an instance that runs', () => {
     expect(cluster.table(3, 'nsL')).toEqual(['c1,RUNNING,m2']);
     const inTheWay = join(cluster.member(1).dir, 'storage-pools/local/containers/c1');
     mkdirSync(inTheWay);
-    expect(cluster.refused(3, 'move', 'c1', '--target', 'm1', '--stateless')).toContain('is there already');
+    expect(cluster.refused(3, 'move', 'c1', '--target', 'm1', '--stateless')).toContain('already exists in the target pool');
     rmdirSync(inTheWay);
     expect(cluster.table(3, 'nsL')).toEqual(['c1,RUNNING,m2']);
     // The volume stays where it is, and without it there is no start.

@@ -7,7 +7,7 @@ import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { instanceKey } from '../../access/qualified-names.js';
 import { isOfInstance } from '../intents/snapshot-recovery.js';
 
-/** Backups of instances that were being renamed or deleted when the daemon died: they follow, as the instances' rows say. */
+/** After a crash during the rename or deletion of an instance, moves or removes its backups to match its row. */
 @Injectable()
 export class BackupSettlement {
   constructor(
@@ -16,7 +16,7 @@ export class BackupSettlement {
     @Inject(BackupFiles) private readonly files: BackupFiles,
   ) {}
 
-  /** Before the instances are looked after, which ends the notes. */
+  /** Must run before instance recovery, which clears the intent notes. */
   async settle(): Promise<void> {
     for (const intent of this.local.volumeIntents()) if (isOfInstance(intent) && intent.snapshot === '') await this.follow(intent);
   }

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('an instance is locked while its own description is written, not while it waits for the others', async () => {
+test('an instance is locked only while its own backup.yaml is written', async () => {
   const ids: number[] = [];
   for (let index = 0; index < 20; index++) {
     const made = await slice.ask('POST', '/1.0/instances', { name: `i${index}`, source: { type: 'none' } });
@@ -38,7 +38,7 @@ test('an instance is locked while its own description is written, not while it w
   expect(mostBusy).toBe(1);
 });
 
-test('an instance that is busy for long keeps no other from being described', async () => {
+test('a busy instance does not delay the backup.yaml of other instances', async () => {
   const idOf = (name: string): number =>
     slice.store.readNow((view) => view.get<{ id: number }>('SELECT id FROM instances WHERE name = ?', name)?.id ?? 0);
   const says = (name: string): string => readFileSync(join(slice.dir, 'storage-pools/default/containers', name, 'backup.yaml'), 'utf8');

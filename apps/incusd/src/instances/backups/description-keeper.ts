@@ -25,11 +25,11 @@ import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { describeForBackup } from '../listing/backup-description.js';
 
-/** Changes come in bursts, such as all of a start: they are written down together, this long after the last, in milliseconds. */
+/** Changes come in bursts, as during a start. They are written together, this long after the last one. */
 const SETTLE_MS = 20;
-/** After writing took longer, this many times as long: each new snapshot makes the description of its instance longer. */
+/** After a slow write, the delay is this multiple of its duration: each snapshot makes the file of its instance longer. */
 const SETTLE_FACTOR = 10;
-/** This long after the first change at most: a description takes as long as a small request, and requests come first. */
+/** The longest delay after the first change. A write costs as much as a small request, and requests have priority. */
 const SETTLE_MS_MAX = 500;
 
 /** How long a stop of the daemon waits for the files that are out of date, in milliseconds. */
@@ -38,12 +38,12 @@ const FLUSH_MS = 3_000;
 export const DESCRIPTION_FILE = 'backup.yaml';
 
 /**
- * Keeps `backup.yaml` in the volumes of this member's instances: what the database says about each, so that
- * `incus admin recover` can make the rows anew from what lies on a pool.
+ * Keeps `backup.yaml` up to date in the volumes of this member's instances, so that `incus admin recover` can rebuild the database
+ * rows from a pool.
  *
- * 1. It follows the change feed, so it hears of every change wherever it was made.
- * 2. The revision up to which everything is written down is noted; the next start goes on from there.
- * 3. What cannot be written, because a pool is not there, is tried again with the instance's next change or the next start.
+ * 1. It follows the change feed, so it sees every change, whichever member made it.
+ * 2. It records the revision up to which all files are written. The next daemon resumes from there.
+ * 3. A file that cannot be written, because its pool is unavailable, is retried at the instance's next change or the next daemon start.
  */
 @Injectable()
 export class DescriptionKeeper {
@@ -54,12 +54,12 @@ export class DescriptionKeeper {
   private readonly oneByOne = new KeyedTurns();
   private isStopping = false;
   private unwatch: (() => void) | undefined;
-  /** Every change up to here was heard of. */
+  /** All changes up to this revision have been seen. */
   private heard = 0;
   private hasFailed = false;
-  /** Instances that are to be described when what is being done to them is over, by key. */
+  /** Busy instances whose file is written when their current activity ends, by key. */
   private readonly postponed = new Map<number, Promise<void>>();
-  /** How long the last writing took. */
+  /** The duration of the last write. */
   private lastMs = 0;
 
   constructor(
@@ -79,8 +79,8 @@ export class DescriptionKeeper {
     const watcher = (commit: Commit): void => this.hear(commit);
     const current = this.store.revision;
     try {
-      // Another cluster's database may be younger than what was noted.
-      if (from === 0 || from > current) throw new Fault('precondition', 'nothing is known of what happened before');
+      // After a join, the database may have a lower revision than the recorded one.
+      if (from === 0 || from > current) throw new Fault('precondition', 'No usable revision was recorded');
       this.unwatch = this.store.watch(watcher, { from, onGap });
     } catch (error) {
       if (!(error instanceof Fault) || error.kind !== 'precondition') throw error;
@@ -98,11 +98,11 @@ export class DescriptionKeeper {
     await Promise.race([this.written(), new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS)))]);
     clearTimeout(timer);
     this.isStopping = true;
-    // Not for those who wait for an instance: the next start goes on from what is noted.
+    // Waits only for the current write, not for busy instances: the next daemon resumes from the recorded revision.
     await this.oneByOne.run('file', () => Promise.resolve());
   }
 
-  /** Resolves when every file says what the database said when this was called. */
+  /** Resolves when every file has all changes that were committed before this call. */
   async settled(): Promise<void> {
     for (;;) {
       const next = this.working ?? this.postponed.values().next().value;
@@ -147,7 +147,7 @@ export class DescriptionKeeper {
     );
   }
 
-  /** Resolves when no changes follow any more, or have done so for long. */
+  /** Resolves when the changes pause, or when the longest delay has passed. */
   private async burst(): Promise<void> {
     const untilMs = performance.now() + SETTLE_MS_MAX;
     const settleMs = Math.min(Math.max(SETTLE_MS, this.lastMs * SETTLE_FACTOR), SETTLE_MS_MAX);
@@ -160,7 +160,7 @@ export class DescriptionKeeper {
 
   private async writeStale(): Promise<void> {
     await this.burst();
-    // The database may be closed by now. Nothing was noted as written down: the next start goes on from there.
+    // The database may be closed by now. The revision was not recorded, so the next daemon repeats this work.
     if (this.isStopping) return;
     const upTo = this.heard;
     if (this.allStale) {
@@ -176,7 +176,7 @@ export class DescriptionKeeper {
     if (!this.hasFailed && this.postponed.size === 0) this.note(upTo);
   }
 
-  /** Where there is no room for it the next start describes some again. */
+  /** If the disk is full, the next daemon writes some files again. */
   private note(revision: number): void {
     try {
       this.local.setDescribedRevision(revision);
@@ -186,8 +186,7 @@ export class DescriptionKeeper {
   }
 
   /**
-   * While nobody copies or moves the volume. And an instance is locked only while its own file is written, not while it waits
-   * for those of the others.
+   * Writes while no copy or move uses the volume. An instance is locked only while its own file is written.
    */
   private async writeInTurn(id: number): Promise<void> {
     const writeIfFree = async (): Promise<void> => {
@@ -197,20 +196,20 @@ export class DescriptionKeeper {
         this.postponed.delete(id);
         await this.runtime.exclusive(id, 'describe', () => this.write(id));
       }
-      // Requests come first.
+      // Yield to requests.
       await yielded();
     };
     try {
       await this.oneByOne.run('file', writeIfFree);
     } catch (error) {
-      // What has moved to another member is described there.
+      // An instance that has moved is described by its new member.
       if (error instanceof Fault && error.kind === 'conflict') return;
       this.hasFailed = true;
       this.log.error({ err: error, instance: id }, 'could not write backup.yaml');
     }
   }
 
-  /** A copy or an image of an instance may take hours: the others are described meanwhile. */
+  /** Copying or publishing an instance may take hours, so the other files are written first. */
   private postpone(id: number): void {
     const free = this.runtime.untilFree(id).then(() => {
       this.stale.add(id);
@@ -230,7 +229,7 @@ export class DescriptionKeeper {
       if (found.view instanceof Error) throw found.view;
       await replaceFile(join(this.volumes.path(this.specs.volumeOf(found.record)), DESCRIPTION_FILE), found.view);
     } catch (error) {
-      // A volume that is being moved or removed: its next change tells of it again.
+      // The volume is being moved or removed. Its next change triggers another write.
       if (isMissing(error)) return;
       this.hasFailed = true;
       this.log.warn(
@@ -240,7 +239,7 @@ export class DescriptionKeeper {
     }
   }
 
-  /** @returns What is wrong when it cannot be described: that is for who writes it to say. */
+  /** @returns The error if the instance cannot be described. The writer of the file reports it. */
   private describe(view: View, record: InstanceRecord): string | Error {
     try {
       return backupConfigYaml(
@@ -276,7 +275,7 @@ const ofProfileDevice: Concerned = (view, row) => instancesOfProfileDevice(view,
 
 const present = (id: number | undefined): readonly number[] => (id === undefined ? [] : [id]);
 
-/** Whose description a changed row is part of. Rows of removed devices and volumes come with those of their owners. */
+/** The instances whose file includes a changed row. Rows of removed devices and volumes change together with their owner's. */
 const OWNERS: Readonly<Record<string, Concerned | 'all' | undefined>> = {
   instances: itself,
   instances_config: ofInstance,
@@ -295,7 +294,7 @@ const OWNERS: Readonly<Record<string, Concerned | 'all' | undefined>> = {
   storage_pools_config: 'all',
 };
 
-/** A reader finds the former text or the new one. */
+/** Replaces the file atomically. */
 async function replaceFile(path: string, text: string): Promise<void> {
   const aside = `${path}.${randomBytes(6).toString('hex')}`;
   try {

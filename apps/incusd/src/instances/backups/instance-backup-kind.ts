@@ -22,7 +22,7 @@ import { BACKUP_EVENTS } from '../listing/backup-render.js';
 /** How the archives of each type are laid out. */
 export const LAYOUTS: Readonly<Record<InstanceType, BackupLayout>> = { container: CONTAINER_LAYOUT, 'virtual-machine': MACHINE_LAYOUT };
 
-/** What backups of instances have of their own. */
+/** The parts of a backup that are specific to instances. */
 @Injectable()
 export class InstanceBackupKind implements BackupKind<InstanceRecord> {
   readonly event = BACKUP_EVENTS.event;

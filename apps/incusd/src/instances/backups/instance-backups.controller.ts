@@ -14,7 +14,7 @@ export class InstanceBackupsController {
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery, @PathName('instance') instance: string): Promise<Reply> {
     const backups = await this.backups.list(caller, instance);
-    // The contract's links say nothing of the project here.
+    // As in Incus, these links have no project.
     return sync(query.recursion > 0 ? backups : backups.map(({ name }) => link(DEFAULT_PROJECT, 'instances', instance, 'backups', name)));
   }
 

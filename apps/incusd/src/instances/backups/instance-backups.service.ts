@@ -15,7 +15,7 @@ import { InstancesService } from '../listing/instances.service.js';
 import { renderBackup } from '../listing/backup-render.js';
 import { InstanceBackupKind } from './instance-backup-kind.js';
 
-/** Backups of instances, as requests name them. */
+/** The API's operations on instance backups. */
 @Injectable()
 export class InstanceBackupsService {
   constructor(
@@ -34,7 +34,7 @@ export class InstanceBackupsService {
     return renderBackup((await this.find(caller, instanceName, name)).backup);
   }
 
-  /** The file. It may be removed any time: open it at once. */
+  /** The path of the archive. Open it at once: it may be removed at any time. */
   async export(caller: Caller, instanceName: string, name: string): Promise<string> {
     const { instance } = await this.find(caller, instanceName, name);
     return this.backups.export(caller, this.kind, instance, name);
@@ -71,7 +71,7 @@ export class InstanceBackupsService {
     if (instanceName.includes('/')) throw invalid('Invalid instance name');
     return this.store.read((view) => {
       const instance = findInstance(view, caller.project, instanceName);
-      // The contract tells no missing instance from a missing backup.
+      // Incus gives the same error for a missing instance and a missing backup.
       if (instance === undefined) throw notFound('Instance backup not found');
       return { instance, backup: instanceBackups.get(view, instance.id, name) };
     });

@@ -25,7 +25,7 @@ const names = async (instance = 'c'): Promise<string[]> => (await backups(instan
 const folder = (...path: string[]): string => join(slice.dir, 'backups', ...path);
 const files = (key = 'c'): string[] => (existsSync(folder('instances', key)) ? readdirSync(folder('instances', key)).sort() : []);
 const rootfs = (key: string, ...path: string[]): string => join(slice.dir, 'containers', key, 'rootfs', ...path);
-/** Nothing half-made, in whatever place. */
+/** Checks that no partial files or notes are left. */
 const leftovers = (): string[] => readdirSync(folder()).filter((name) => name.startsWith('incus_backup_'));
 
 /** Uploads a file as a new instance. */
@@ -59,7 +59,7 @@ afterEach(async () => {
 });
 
 describe('a backup', () => {
-  test('is a file with a name, a time and an end', async () => {
+  test('is a file with a name, a creation time and an expiry', async () => {
     expect(await backup()).toBe('');
     expect(await backup({ expires_at: '2100-01-01T10:00:00-05:00', instance_only: true, optimized_storage: true })).toBe('');
     expect(await backup({ name: 'own', compression_algorithm: 'none' })).toBe('');
@@ -84,13 +84,13 @@ describe('a backup', () => {
     expect([answer.status, answer.error]).toEqual([status, error]);
   });
 
-  test('of a name that is taken fails and leaves the first', async () => {
+  test('with a name that is taken fails and keeps the first', async () => {
     await backup({ name: 'x' });
     expect(await backup({ name: 'x' })).toBe('Create backup: Backup "c/x" already exists');
     expect([await names(), files()]).toEqual([['x'], ['x']]);
   });
 
-  test('that cannot be packed leaves nothing', async () => {
+  test('that cannot be packed leaves nothing behind', async () => {
     rmSync(join(slice.dir, 'containers', 'c'));
     const path = join(slice.dir, 'storage-pools', 'pool', 'containers');
     renameSync(join(path, 'c'), join(path, 'gone'));
@@ -109,7 +109,7 @@ describe('a backup', () => {
     expect([await names(), files()]).toEqual([[], []]);
   });
 
-  test('follows its instance to another name', async () => {
+  test('follows its instance through a rename', async () => {
     await backup({ name: 'x' });
     expect(await done('POST', '/1.0/instances/c', { name: 'd' })).toBe('');
     expect([await names('d'), files('d'), files()]).toEqual([['x'], ['x'], []]);
@@ -117,14 +117,14 @@ describe('a backup', () => {
     expect((await slice.ask('GET', '/1.0/instances/c/backups/x')).error).toBe('Instance backup not found');
   });
 
-  test('goes when its time is over', async () => {
+  test('is deleted when it expires', async () => {
     await backup({ name: 'old', expires_at: '2001-01-01T00:00:00Z' });
     await backup({ name: 'kept' });
     await slice.get(BackupSweeper).expire(Date.now());
     expect([await names(), files()]).toEqual([['kept'], ['kept']]);
   });
 
-  test('without a file goes with all others like it, in one transaction', async () => {
+  test('without a file is deleted with all such backups in one transaction', async () => {
     for (const name of ['a', 'b', 'kept', 'c']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b', 'c']) rmSync(folder('instances', 'c', name));
     const sweep = (): Promise<number> => slice.commitsTo('instances_backups', () => slice.get(BackupSweeper).removeHalfMade());
@@ -133,7 +133,7 @@ describe('a backup', () => {
   });
 });
 
-test('a project may forbid them', async () => {
+test('is refused in a project that forbids backups', async () => {
   await slice.ok('POST', '/1.0/projects', { name: 'p' });
   await slice.store.transaction(async (tx) => {
     const { id } = tx.get<{ id: number }>("SELECT id FROM projects WHERE name = 'p'") ?? { id: 0 };
@@ -144,14 +144,14 @@ test('a project may forbid them', async () => {
   await slice.ok('DELETE', '/1.0/projects/p');
 });
 
-describe('out of a backup comes', () => {
+describe('a backup import', () => {
   const file = async (post: object = {}): Promise<Buffer> => {
     await backup({ name: 'x', ...post });
     return readFileSync(folder('instances', 'c', 'x'));
   };
   const instance = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}`);
 
-  test('another instance with the same files, snapshots and configuration', async () => {
+  test('creates a second instance with the same files, snapshots and configuration', async () => {
     const before = await instance('c');
     expect(await slice.outcome(await upload(await file(), { 'x-incus-name': 'd' }))).toBe('');
     const after = await instance('d');
@@ -169,7 +169,7 @@ describe('out of a backup comes', () => {
     ]);
   });
 
-  test('the instance itself, once it is gone', async () => {
+  test('restores the identity of an instance that was deleted', async () => {
     const before = await instance('c');
     const content = await file();
     expect((await upload(content)).error).toBe('Instance "c" already exists');
@@ -178,7 +178,7 @@ describe('out of a backup comes', () => {
     expect((await instance('c')).config['volatile.uuid']).toBe(before.config['volatile.uuid']);
   });
 
-  test('one in another pool, with a root disk of its own', async () => {
+  test('into another pool gives the instance its own root disk', async () => {
     const content = await file({ instance_only: true });
     expect(await slice.outcome(await upload(content, { 'x-incus-name': 'd', 'x-incus-pool': 'other' }))).toBe('');
     expect((await instance('d')).devices).toEqual({ root: { type: 'disk', path: '/', pool: 'other' } });
@@ -186,7 +186,7 @@ describe('out of a backup comes', () => {
     expect(readdirSync(join(slice.dir, 'storage-pools', 'other', 'containers'))).toEqual(['d']);
   });
 
-  test('nothing when rows or directories fail', async () => {
+  test('leaves nothing behind when writing rows or directories fails', async () => {
     const content = await file();
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
     expect(await slice.outcome(await upload(content, { 'x-incus-name': 'd' }))).toBe('Create instance from backup: disk full');
@@ -198,12 +198,12 @@ describe('out of a backup comes', () => {
   test.each([
     [Buffer.from('junk'), {}, 400, 'Unsupported compression'],
     [Buffer.alloc(0), {}, 400, 'Unsupported compression'],
-  ])('nothing at all of junk', async (content, headers, status, error) => {
+  ])('refuses an invalid archive and leaves nothing behind', async (content, headers, status, error) => {
     const answer = await upload(content, headers);
     expect([answer.status, answer.error]).toEqual([status, error]);
   });
 
-  test('nothing for a pool or name that cannot be', async () => {
+  test('refuses an invalid pool or name', async () => {
     const content = await file();
     const refused = async (headers: Readonly<Record<string, string>>): Promise<string> => (await upload(content, headers)).error;
     expect(await refused({ 'x-incus-name': 'd', 'x-incus-pool': 'nowhere' })).toBe('Storage pool not found: Storage pool not found');
@@ -212,7 +212,7 @@ describe('out of a backup comes', () => {
   });
 });
 
-test('the next start makes good what a crash left', async () => {
+test('the next daemon cleans up the backups that a crash left behind', async () => {
   await backup({ name: 'whole' });
   await backup({ name: 'half' });
   await backup({ name: 'moved' });

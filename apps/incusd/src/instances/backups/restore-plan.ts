@@ -20,7 +20,7 @@ interface ProfileContent {
   readonly devices: DevicesMap;
 }
 
-/** What the daemon decides about an instance that comes out of a backup. */
+/** The values that the daemon chooses for an imported instance. */
 export interface Chosen {
   readonly name: string;
   readonly pool: string;
@@ -29,7 +29,7 @@ export interface Chosen {
   readonly memberId: number;
   /** Contents of the instance's profiles, in their order. */
   readonly profiles: readonly ProfileContent[];
-  /** That of the backup, or another one where that is taken. */
+  /** The backup's UUID, or a new one if an existing instance has it. */
   readonly uuid: string;
   /** For cloud-init, unless the backup has one. */
   readonly cloudInitId: string;
@@ -49,10 +49,10 @@ export interface Restored {
 }
 
 /**
- * The instance a backup describes, as it will be here: in another pool perhaps, and an instance of its own even while
- * the one it was made of exists. Pure.
+ * The rows of the instance that a backup describes, adapted to this server: its pool may differ, and it gets its own identity if the
+ * original still exists. Pure.
  *
- * @throws Fault `invalid` for a description that contradicts itself
+ * @throws Fault `invalid` for an inconsistent description
  */
 export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
   const { container } = backup.config;
@@ -97,7 +97,7 @@ export function typeOf({ type, config }: DescribedBackup): InstanceType {
   return type as InstanceType;
 }
 
-/** The snapshots whose trees the archive has, each with what is said about it. */
+/** The descriptions of the snapshots that the archive contains. */
 function snapshotsOf(backup: DescribedBackup): BackedUpSnapshot[] {
   const described = new Map(backup.config.snapshots.map((snapshot) => [snapshot.name, snapshot]));
   if (new Set(backup.snapshots).size !== backup.snapshots.length) throw invalid('Backup has snapshots of the same name');
@@ -110,12 +110,12 @@ function snapshotsOf(backup: DescribedBackup): BackedUpSnapshot[] {
   });
 }
 
-/** Volatile keys that tell of the host or of a run that is over. */
+/** Volatile keys that describe the previous host or a previous run. */
 const OF_THE_PAST = [
   /^volatile\.last_state\.(?!idmap$)/,
   /^volatile\.[^.]+\.(host_name|last_state\..*)$/,
   /^volatile\.idmap\.(current|next)$/,
-  // Another machine of this member may have it by now.
+  // Another VM on this member may have it by now.
   /^volatile\.vsock_id$/,
 ];
 
@@ -144,8 +144,8 @@ function restoredConfig(
 }
 
 /**
- * Own devices with the root disk in the pool of choice. An own root disk moves there. Else one is added, unless that of
- * the profiles is the same but for the pool, and lies in the right one.
+ * The instance's own devices, with the root disk in the chosen pool. An own root disk is moved there. Otherwise one is added, unless
+ * the profiles have an equal root disk in that pool.
  */
 export function withRootDisk(
   described: { readonly devices: DevicesMap; readonly expandedDevices: DevicesMap },
@@ -162,7 +162,7 @@ export function withRootDisk(
 }
 
 function findRoot(devices: DevicesMap): { readonly name: string; readonly device: Readonly<Record<string, string>> } | undefined {
-  // rootDisk() tells none from several by what it throws; here both are none.
+  // rootDisk() throws for no root disk and for several. Here both count as none.
   if (devicesOfType(devices, 'disk').filter(([, disk]) => disk['path'] === '/' && (disk['source'] ?? '') === '').length !== 1)
     return undefined;
   const [name, device] = rootDisk(devices);

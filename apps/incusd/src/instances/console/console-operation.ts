@@ -5,7 +5,7 @@ import type { SecretSockets } from '../../operations/secret-sockets.js';
 
 type Begun = Parameters<OperationsService['begin']>[1];
 
-/** The operation behind a console, of text or a screen: clients reach its websockets by their secrets. */
+/** The operation of a text or VGA console. Clients connect to its websockets with its secrets. */
 export const consoleOperation = (instance: InstanceRecord, sockets: SecretSockets<'0' | 'control'>, run: Begun['run']): Begun => ({
   class: 'websocket',
   description: 'Showing console',

@@ -34,7 +34,7 @@ export class ConsoleController {
     if (type === 'vga') return raw({ body: await this.screens.picture(instance), contentType: 'image/png' });
     if (type !== 'log') throw invalid(`Unknown console type ${quote(type)}`);
     const text = await this.consoles.log(instance);
-    // 6.0 leaves the type of an empty log at what everything else has, unless there is a file.
+    // Incus 6.0 sends an empty log as application/json, unless a log file exists.
     const isNothing = text.length === 0 && !(await this.consoles.isKept(instance));
     return raw({ body: text, contentLength: text.length, ...(isNothing ? { contentType: 'application/json' } : {}) });
   }

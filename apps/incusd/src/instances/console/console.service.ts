@@ -90,7 +90,7 @@ export class ConsoleService {
     for (const stop of pings) stop();
   }
 
-  /** Neither this nor clearing is announced: 6.0 has events for them and does not send them. */
+  /** Reading and clearing the log emit no event: Incus 6.0 defines these events but does not send them. */
   log(instance: InstanceRecord): Promise<Buffer> {
     return this.runtime.driver(instance.type).consoleLog(this.specs.known(instance));
   }
@@ -118,6 +118,6 @@ function resize(session: ConsoleSession, message: Buffer): void {
     const control = JSON.parse(message.toString('utf8')) as Partial<InstanceConsoleControl>;
     if (control.command === 'window-resize') session.resize(Number(control.args?.['width']), Number(control.args?.['height']));
   } catch {
-    // Not JSON: the client's mistake; the console goes on.
+    // Invalid JSON from the client is ignored; the console stays open.
   }
 }

@@ -16,7 +16,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { consoleOperation } from './console-operation.js';
 
-/** The screen of a virtual machine. A SPICE client makes a connection for each channel, all with one secret. */
+/** The VGA console of a VM. A SPICE client opens one connection for each channel, all with the same secret. */
 @Injectable()
 export class ScreenService {
   constructor(
@@ -26,14 +26,14 @@ export class ScreenService {
     @EventHubOf private readonly events: EventHub,
   ) {}
 
-  /** What it shows now, as PNG. @throws Fault `invalid` for an instance without a screen, or one that does not run */
+  /** A screenshot as PNG. @throws Fault `invalid` for an instance that has no screen or does not run */
   async picture(instance: InstanceRecord): Promise<Buffer> {
     const driver = this.driverOf(instance);
     this.runtime.requireHandle(instance.id);
     return driver.takeScreenshot(this.specs.known(instance));
   }
 
-  /** The instance runs. */
+  /** The instance must be running. */
   connect(caller: Caller, instance: InstanceRecord): Operation {
     const driver = this.driverOf(instance);
     const spec = this.specs.known(instance);

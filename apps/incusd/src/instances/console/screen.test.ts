@@ -17,7 +17,7 @@ beforeAll(async () => {
     await done(slice.ask('POST', '/1.0/instances', { name, type, source: { type: 'none' } }));
     await done(slice.ask('PUT', `/1.0/instances/${name}/state`, { action: 'start' }));
   }
-  // A screen that answers with what it hears.
+  // A screen that echoes its input.
   const openScreen = async (): Promise<unknown> => {
     const [mine, theirs] = duplexPair();
     mine.on('data', (chunk: Buffer) => mine.write(`seen ${chunk.toString()}`));
@@ -33,7 +33,7 @@ const connect = async (id: string, secret: string | undefined): Promise<WebSocke
   return socket;
 };
 
-test('a screen has a stream for each connection, until the client is done', async () => {
+test('the VGA console has one stream for each connection, until the client disconnects', async () => {
   const answer = await slice.ask('POST', '/1.0/instances/v1/console', { type: 'vga' });
   const { id, metadata } = answer.metadata as {
     readonly id: string;
@@ -51,7 +51,7 @@ test('a screen has a stream for each connection, until the client is done', asyn
   expect(await slice.outcome(answer)).toBe('');
 });
 
-test('a container has no screen', async () => {
+test('a container has no VGA console', async () => {
   expect((await slice.ask('POST', '/1.0/instances/c1/console', { type: 'vga' })).error).toBe(
     'VGA console is only supported by virtual machines',
   );

@@ -15,7 +15,7 @@ import { VolumeImportService } from '../../storage/volume-backups/volume-import.
 /** The boot disk is the first. */
 const deviceName = (index: number): string => `image-disk${index + 2}`;
 
-/** The further disks of an image that the VM has no device for. A device of that name takes the place of the disk. */
+/** The additional disks of an image that the VM has no device for. A device of that name replaces the disk. */
 async function unclaimedDisks(files: ImageFiles, devices: DevicesMap) {
   const disks = await furtherDisksOf(files);
   return disks.map((disk, index) => ({ disk, number: index + 2, device: deviceName(index) })).filter(({ device }) => !(device in devices));
@@ -30,7 +30,7 @@ export async function requireImageDisks(files: ImageFiles, instance: string, dev
   );
 }
 
-/** Makes custom block volumes of the further disks of an image, which came from an OVA. */
+/** Makes custom block volumes from the additional disks of an image that came from an OVA. */
 @Injectable()
 export class ImageDisks {
   constructor(

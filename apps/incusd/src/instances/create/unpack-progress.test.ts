@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { unpackProgressOn } from './unpack-progress.js';
 
-test('that an image was read is announced once, however many files are still written', () => {
+test('100% is reported once, even while files are still being written', () => {
   const told: unknown[] = [];
   const onProgress = unpackProgressOn({ updateMetadata: (changes) => void told.push(changes) });
   const processedBytes = 1;

@@ -2,16 +2,16 @@ import { formatByteSize } from '@incus/api/values/units.js';
 import type { ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import type { Operation } from '../../operations/operation.js';
 
-/** Clients redraw a line for every change: a few a second is what an eye can follow. */
+/** Clients redraw a line for every update, so a few per second are enough. */
 const PROGRESS_INTERVAL_MS = 250;
 
-/** Tells clients how far an image is unpacked, as the contract words it. */
+/** Reports the progress of unpacking an image, in the format of Incus. */
 export function unpackProgressOn(operation: Pick<Operation, 'updateMetadata'>): (report: ProgressReport) => void {
   let announcedAtMs = Date.now();
   let isReadWhole = false;
   return (report) => {
     const nowMs = Date.now();
-    // That all of the image was read is told at once, and once: files of it are still being written then.
+    // 100% is reported immediately and only once, although files are still being written.
     const isNews = report.percent === 100 && !isReadWhole;
     if (nowMs - announcedAtMs < PROGRESS_INTERVAL_MS && !isNews) return;
     announcedAtMs = nowMs;

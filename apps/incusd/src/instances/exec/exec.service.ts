@@ -31,10 +31,10 @@ const DROPPED: Recording = { stdout: '/dev/null', stderr: '/dev/null', metadata:
 type SocketName = '0' | '1' | '2' | 'control';
 
 const SIGKILL = 9;
-/** Control messages are small; anything bigger is not one. */
+/** The size limit of a control message. */
 const CONTROL_BYTES_MAX = 32_768;
 
-/** `POST /1.0/instances/{name}/exec`: runs a command inside, its streams on websockets, recorded, or dropped. */
+/** `POST /1.0/instances/{name}/exec`: runs a command in the instance. Its output goes to websockets or files, or is dropped. */
 @Injectable()
 export class ExecService {
   constructor(
@@ -66,7 +66,7 @@ export class ExecService {
       metadata: { fds: sockets.secrets, command: post.command, environment: request.environment, interactive: post.interactive },
       connect: (secret, accept) => sockets.connect(secret, accept),
       onlyForItsCaller: true,
-      // A short command may be over before a client has connected the one socket it does not wait for.
+      // A short command may finish before the client has connected the optional socket.
       welcomesLate: (secret) => sockets.isAwaited(secret),
       run: async (operation, signal) => {
         const pings: (() => void)[] = [];
@@ -89,7 +89,7 @@ export class ExecService {
     return this.operations.begin(caller, {
       description: 'Executing command',
       project: instance.project,
-      // Without sockets it is also about a container, in the words of the first API; with them it is not.
+      // As in Incus, only an operation without websockets also lists the legacy `containers` resource.
       resources: { ...resourcesOf(instance), containers: resourcesOf(instance).instances },
       run: async (operation) => {
         const output = post['record-output'] ? await this.recording(operation, instance) : DROPPED;
@@ -115,7 +115,7 @@ export class ExecService {
     if (status === 126) throw new RefusedWork('Command not executable');
   }
 
-  /** The command gets the files themselves: what it leaves running may go on writing to them. */
+  /** The command gets the file descriptors, so its background processes can keep writing to them. */
   private async recording(operation: Operation, instance: InstanceRecord): Promise<Recording> {
     const folder = this.logs.execOutputFolder(instance);
     await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -178,7 +178,7 @@ async function runStreams(session: ExecSession, sockets: SecretSockets<SocketNam
     receiveStream(stdin, session.stdin);
     stdin.resume();
   }
-  // Losing the output means that nobody is there any more, unless a control socket still holds on to the command.
+  // A closed output socket means that the client is gone, unless the control socket is still open.
   stdout?.resume();
   stderr?.resume();
   stdout?.once('close', () => {
@@ -200,7 +200,7 @@ function control(socket: WebSocket, session: ExecSession): void {
   });
   let over = false;
   const end = (): void => void (over = true);
-  // Also one that ends with its virtual machine.
+  // The command may also end because its VM stops.
   session.exited.then(end, end);
   socket.once('close', () => {
     if (!over) session.signal(SIGKILL);
@@ -213,7 +213,7 @@ function parseControl(data: Buffer): InstanceExecControl | undefined {
     const message = JSON.parse(data.toString('utf8')) as Partial<InstanceExecControl>;
     return { command: String(message.command ?? ''), args: message.args ?? {}, signal: Number(message.signal ?? 0) };
   } catch {
-    // A frame that is no JSON is the client's mistake; the command goes on without it.
+    // Invalid JSON from the client is ignored; the command keeps running.
     return undefined;
   }
 }

@@ -8,7 +8,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** Files inside instances, running or not. Only the driver's confined server ever opens a path of a guest's. */
+/** File access in running and stopped instances. Only the driver's confined server opens paths in a guest. */
 @Injectable()
 export class InstanceFiles implements FileTrees {
   private readonly kept = new KeptConnections();
@@ -29,7 +29,7 @@ export class InstanceFiles implements FileTrees {
       connect: () => this.runtime.driver(instance.type).openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),
       mayLoseServer: isRunning,
       ...(isRunning ? { kept: this.kept.of(instance.id) } : {}),
-      // 6.0 does not say who touched a file.
+      // As in Incus 6.0, file events have no requestor.
       announce: (deed, path) => this.events.lifecycle(eventOf(undefined, `instance-file-${deed}`, instance, { path })),
     };
   }

@@ -24,7 +24,7 @@ const mebibytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)}MiB`
  */
 @Injectable()
 export class Balloons {
-  /** The VMs that have a warning, with the timer of the next look. */
+  /** The VMs that have a warning, with the timer of the next check. */
   private readonly timers = new Map<number, NodeJS.Timeout>();
 
   constructor(

@@ -27,7 +27,7 @@ const cannotGrow = ({ instance, device }: Attachment): Fault =>
     `Disk ${quote(device)} cannot grow while instance ${quote(instance.name)} runs: QEMU cannot resize a disk that is on the nvme bus, read-only or exported by NBD. Stop the instance first`,
   );
 
-/** Keeps the disks of VMs, their `size` and the size that the guest sees equal. */
+/** Keeps three sizes equal: that of a VM's disk, its `size` option, and what the guest sees. */
 @Injectable()
 export class DiskSizes implements AttachedDisks {
   constructor(
@@ -39,7 +39,7 @@ export class DiskSizes implements AttachedDisks {
     @Log private readonly log: Log,
   ) {}
 
-  /** Call before anything is changed. The instance may be on any member. @throws Fault `invalid` when its root disk cannot follow */
+  /** Call before anything is changed. The instance may be on any member. @throws Fault `invalid` if its root disk cannot be resized */
   async requireRootResizable(before: InstanceRecord, after: InstanceRecord): Promise<void> {
     if (INSTANCE_TYPES[after.type].sharesKernel) return;
     const [[device, was], [, becomes]] = [rootDisk(before.expandedDevices), rootDisk(after.expandedDevices)];
@@ -125,7 +125,7 @@ export class DiskSizes implements AttachedDisks {
     if (!follows) throw cannotGrow(user);
   }
 
-  /** @returns False when the VM runs here, and cannot be told. */
+  /** @returns False if the VM runs on this member and QEMU cannot resize the disk. */
   private async announce({ instance, device }: Attachment, directory: () => Promise<string>): Promise<boolean> {
     const driver = this.runtime.driver(instance.type);
     if (!this.runtime.isRunning(instance.id) || !watchesGuests(driver)) return true;

@@ -6,22 +6,22 @@ import { hasGuestApi } from '../core/security-keys.js';
 import { VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { shareTag } from '@incus/drivers/instance/qemu/options/qemu-names.js';
 
-/** What a guest hears of its own configuration. */
+/** An event that tells a guest about a change of its configuration. */
 export type GuestEvent = Pick<Event, 'timestamp' | 'metadata'> & { readonly type: 'config' | 'device' };
 
 export interface GuestListening {
   readonly types: ReadonlySet<string>;
   readonly deliver: (event: GuestEvent) => void;
-  /** It may not listen any more. */
+  /** Called when the guest API is disabled for the instance. */
   readonly end: () => void;
 }
 
-/** Tells programs inside running instances what was changed about these. */
+/** Notifies programs inside running instances of changes to their configuration and devices. */
 @Injectable()
 export class GuestEvents {
   private readonly listening = new Map<number, Set<GuestListening>>();
 
-  /** @returns Ends it. */
+  /** @returns How to stop listening. */
   listen(instanceId: number, listener: GuestListening): () => void {
     const listeners = this.listening.get(instanceId) ?? new Set();
     this.listening.set(instanceId, listeners.add(listener));
@@ -47,7 +47,7 @@ export class GuestEvents {
 
 type Parts = Pick<InstanceRecord, 'expandedConfig' | 'expandedDevices'>;
 
-/** Options that are changed on a device that stays; any other makes it a new one, in the contract's eyes. */
+/** Options whose change updates a device. For any other option, Incus reports the device as removed and added. */
 const ADJUSTABLE: Readonly<Record<string, ReadonlySet<string>>> = {
   disk: new Set(['limits.max', 'limits.read', 'limits.write', 'size', 'size.state']),
   nic: new Set([
@@ -58,7 +58,7 @@ const ADJUSTABLE: Readonly<Record<string, ReadonlySet<string>>> = {
   ]),
 };
 
-/** In the order of the contract: configuration, then what is removed, updated and added. */
+/** In the order of Incus: configuration keys, then removed, updated and added devices. */
 export function changesForGuest(before: Parts, after: Parts, timestamp: string): GuestEvent[] {
   const [had, has] = [before.expandedConfig, after.expandedConfig];
   const keys = [...new Set([...Object.keys(had), ...Object.keys(has)])].filter((key) => key.startsWith('user.') && had[key] !== has[key]);
@@ -97,6 +97,6 @@ function deviceChanges(before: DevicesMap, after: DevicesMap): Readonly<Record<'
 const differences = (a: ConfigMap, b: ConfigMap): string[] =>
   [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((option) => a[option] !== b[option]);
 
-/** Keys sorted, as the contract writes maps. */
+/** Sorts the keys, as Incus does in JSON maps. */
 export const inOrder = <T>(map: Readonly<Record<string, T>>): Record<string, T> =>
   Object.fromEntries(Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -7,10 +7,10 @@ import { isPrivileged } from '../core/security-keys.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 
-/** Files an image wants written into its instances when they are created, copied, renamed or started. */
+/** Renders the templates of an image when its instance is created, copied, renamed or started. */
 @Injectable()
 export class InstanceTemplates {
-  /** Before a start: what has been due since the last one, then what is due at every start. */
+  /** Before a start: applies the trigger in `volatile.apply_template`, then the `start` trigger. */
   async applyPending(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
     const subject: TemplateSubject = {
       name: instance.name,

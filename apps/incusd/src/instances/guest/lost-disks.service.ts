@@ -43,7 +43,7 @@ export class LostDisksService {
     @Log private readonly log: Log,
   ) {}
 
-  /** Takes the news of a driver. */
+  /** Handles a driver's report. */
   follow(id: number, loss: DiskLoss, concerns: DeviceMatch): void {
     const disk = attachedDisks(this.current(id)?.expandedDevices ?? {}).find(([name]) => concerns(name));
     if (disk === undefined || (loss === 'ejected' && GENERATED.includes(disk[1]['source'] ?? ''))) return;

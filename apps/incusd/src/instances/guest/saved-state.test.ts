@@ -15,7 +15,7 @@ import { SavedMemory } from './saved-state.js';
 let slice: DaemonSlice;
 let volumePath = '';
 const restored: string[] = [];
-/** The next save or start fails there. */
+/** Makes the next save or start fail at this point. */
 let failure: 'after the record' | 'before the guest runs' | 'after the guest ran' | undefined;
 
 function failIf(point: typeof failure): void {
@@ -64,13 +64,13 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('containers, and machines that are not prepared for it, cannot keep their memory', async () => {
+test('a stateful stop is refused for containers, and for VMs without migration.stateful', async () => {
   expect(await setState('c1', 'stop', true)).toBe('Not implemented: stateful stop and start of containers');
   expect(await setState('v1', 'stop', true)).toBe('Stateful stop requires that the instance has migration.stateful be set to true');
   expect((await slice.ask('PATCH', '/1.0/instances/c1', { config: { 'migration.stateful': 'true' } })).error).toContain('Not implemented');
 });
 
-test('memory is kept from a stop to the next start, once', async () => {
+test('the saved state is used by the next start, and only once', async () => {
   await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
   expect(await setState('v1', 'start', true)).toBe('Instance has no existing state to restore');
   expect(await setState('v1', 'start', false)).toBe('');
@@ -82,7 +82,7 @@ test('memory is kept from a stop to the next start, once', async () => {
   expect(existsSync(join(volumePath, 'state'))).toBe(false);
 });
 
-test('a start without it, and another disk, end its use', async () => {
+test('a stateless start or a replaced disk discards the saved state', async () => {
   expect(await result(slice.ask('POST', '/1.0/instances/v1/snapshots', { name: 'before' }))).toBe('');
   expect(await setState('v1', 'stop', true)).toBe('');
   expect(await setState('v1', 'start', false)).toBe('');
@@ -94,7 +94,7 @@ test('a start without it, and another disk, end its use', async () => {
   expect(restored).toEqual([]);
 });
 
-test('a snapshot has the memory, which comes back with it when asked for', async () => {
+test('a stateful snapshot has the saved state, which a stateful restore resumes', async () => {
   const take = (name: string): Promise<string> => result(slice.ask('POST', '/1.0/instances/v1/snapshots', { name, stateful: true }));
   const restore = (stateful: boolean): Promise<string> => result(slice.ask('PUT', '/1.0/instances/v1', { restore: 'full', stateful }));
   expect(await take('full')).toContain('does not run');
@@ -110,12 +110,12 @@ test('a snapshot has the memory, which comes back with it when asked for', async
   expect(existsSync(join(volumePath, 'state'))).toBe(false);
 });
 
-test('what a daemon left half-written is removed, and the machine that stood still for it goes on', async () => {
+test('an incomplete saved state is removed at startup, and the VM that was paused for it resumes', async () => {
   const [file, memory, runtime] = [join(volumePath, 'state'), slice.get(SavedMemory), slice.get(InstanceRuntime)];
   const record = (): InstanceRecord => slice.store.readNow((view) => getInstance(view, 'default', 'v1'));
   expect(await setState('v1', 'freeze', false)).toBe('');
   await memory.removeLeftover(record());
-  // Somebody froze it: there is no half-written memory.
+  // A user froze it: there is no incomplete saved state.
   expect(runtime.isFrozen(record().id)).toBe(true);
   writeFileSync(file, 'half');
   await memory.removeLeftover(record());
@@ -126,7 +126,7 @@ test('what a daemon left half-written is removed, and the machine that stood sti
   expect(existsSync(file)).toBe(true);
 });
 
-test('a machine keeps its memory over a shutdown of the host, or is shut down where it cannot', async () => {
+test('a host shutdown stops a VM statefully, or shuts it down if it cannot save its state', async () => {
   const host = slice.get(InstanceAutostart);
   expect(await setState('v1', 'start', false)).toBe('');
   for (const stateful of [true, false]) {
@@ -140,7 +140,7 @@ test('a machine keeps its memory over a shutdown of the host, or is shut down wh
   }
 });
 
-test('a start that fails keeps the memory only if the guest has not run', async () => {
+test('a failed start keeps the saved state only if the guest has not run', async () => {
   await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
   expect(await setState('v1', 'stop', true)).toBe('');
   for (const point of ['before the guest runs', 'after the guest ran'] as const) {
@@ -150,7 +150,7 @@ test('a start that fails keeps the memory only if the guest has not run', async 
   }
 });
 
-test('a machine whose daemon died between the record and its end runs on, without the saved memory', async () => {
+test('a VM keeps running without a saved state if the daemon died between recording the state and ending QEMU', async () => {
   expect(await setState('v1', 'start', false)).toBe('');
   failure = 'after the record';
   expect(await setState('v1', 'stop', true)).toContain('after the record');
@@ -159,7 +159,7 @@ test('a machine whose daemon died between the record and its end runs on, withou
   expect(existsSync(join(volumePath, 'state'))).toBe(false);
 });
 
-test('a machine whose saved memory is missing says so, and boots with its host', async () => {
+test('a missing saved state fails a stateful start, and autostart boots the VM instead', async () => {
   await slice.get(InstanceAutostart).stopAll();
   rmSync(join(volumePath, 'state'));
   expect(await setState('v1', 'start', true)).toContain('is missing: start it with --stateless');
@@ -167,7 +167,7 @@ test('a machine whose saved memory is missing says so, and boots with its host',
   expect(await v1()).toMatchObject({ status: 'Running', stateful: false });
 });
 
-test('a refresh discards the saved memory with the disk', async () => {
+test('a refresh discards the saved state with the disk', async () => {
   const copy = (name: string, source: string, refresh: boolean): Promise<string> =>
     result(slice.ask('POST', '/1.0/instances', { name, source: { type: 'copy', source, refresh, instance_only: true } }));
   expect(await copy('v2', 'v1', false)).toBe('');

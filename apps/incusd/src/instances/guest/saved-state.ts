@@ -14,14 +14,14 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** In the instance's volume, as stock servers have it. */
+/** In the instance's volume, as in Incus. */
 const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
 
 /**
- * What an instance had in memory when it was stopped.
+ * The saved state of a stateful stop: the guest's memory and device state.
  *
- * It belongs to the disks as they were then. So the record says that there is one only while the instance is stopped: should the
- * daemon die during a start, the memory is lost rather than used with disks that have changed since.
+ * It matches the disks only as they were at the stop. So the row says `stateful` only while the instance is stopped: if the daemon
+ * dies during a start, the state is lost rather than used with disks that have changed.
  */
 @Injectable()
 export class SavedMemory {
@@ -31,7 +31,7 @@ export class SavedMemory {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
   ) {}
 
-  /** @throws Fault for an instance whose memory cannot be kept */
+  /** @throws Fault if the instance does not support a stateful stop or start */
   require(
     { type, expandedConfig }: Pick<InstanceRecord, 'type' | 'expandedConfig'>,
     action: 'stop' | 'start',
@@ -42,7 +42,7 @@ export class SavedMemory {
     return driver;
   }
 
-  /** @param feature What is not there for containers. @throws Fault `not-implemented` */
+  /** @param feature Named in the error for containers. @throws Fault `not-implemented` */
   keeper({ type }: Pick<InstanceRecord, 'type'>, feature: string): InstanceDriver & StateKeeping {
     const driver = this.runtime.driver(type);
     if (!canKeepState(driver)) throw notImplemented(feature);
@@ -50,8 +50,8 @@ export class SavedMemory {
   }
 
   /**
-   * For a snapshot of a running instance, which has the memory beside the disks.
-   * @param copyDisks Copies the volume, while the instance stands still.
+   * For a stateful snapshot, which contains the state as well as the disks.
+   * @param copyDisks Copies the volume while the guest is paused.
    */
   async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
     const driver = this.keeper(instance, 'stateful snapshots of containers');
@@ -63,14 +63,14 @@ export class SavedMemory {
     }
   }
 
-  /** Ends the instance; recording the end is the caller's. On failure it runs on, also when the cluster has no quorum. */
+  /** Saves the state and ends the guest; the caller records the stop. On failure, also without a quorum, the guest keeps running. */
   async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const driver = this.require(instance, 'stop');
     const spec = await runningSpec(this.runtime, this.specs, instance);
     await driver.saveState(spec, fileOf(spec), signal, () => this.note(instance, true));
   }
 
-  /** A record that timed out may have been stored all the same, after the file was removed. */
+  /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
   has(instance: InstanceRecord): boolean {
     return instance.stateful && existsSync(fileOf(this.specs.known(instance)));
   }
@@ -89,7 +89,7 @@ export class SavedMemory {
     }
   }
 
-  /** At the daemon's start: removes what an earlier one had not finished, and lets the instance go on that stood still for it. */
+  /** At daemon start: removes a saved state that the previous daemon did not finish, and resumes the guest that was paused for it. */
   async removeLeftover(instance: InstanceRecord): Promise<void> {
     const driver = this.runtime.driver(instance.type);
     const isKept = instance.stateful && !this.runtime.isRunning(instance.id);
@@ -105,7 +105,7 @@ export class SavedMemory {
     if (instance.stateful) await this.note(instance, false);
   }
 
-  /** Before a start without it. There may also be one that came with a snapshot. */
+  /** Before a stateless start. The file may also have come from a restored snapshot. */
   async drop(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
     if (!canKeepState(this.runtime.driver(instance.type))) return;
     if (instance.stateful) await this.note(instance, false);

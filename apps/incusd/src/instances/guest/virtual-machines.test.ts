@@ -40,7 +40,7 @@ function specOf(name: string): VmSpec {
   return spec;
 }
 
-test('an empty virtual machine has a disk, its own volatile keys and a row among the volumes', async () => {
+test('an empty VM has a disk, its own volatile keys and a volume row', async () => {
   expect(await create('v1')).toBe('');
   const { type, config, status } = await shown('v1');
   expect({ type, status }).toEqual({ type: 'virtual-machine', status: 'Stopped' });
@@ -55,7 +55,7 @@ test('an empty virtual machine has a disk, its own volatile keys and a row among
   expect(await slice.ok('GET', '/1.0/instances?instance-type=virtual-machine')).toEqual(['/1.0/instances/v1']);
 });
 
-test('it keeps its socket id over starts, and no other one gets it', async () => {
+test('a VM keeps its vsock ID across starts, and no other VM gets it', async () => {
   for (const name of ['s1', 's2']) {
     expect(await create(name, { start: true })).toBe('');
     expect((await shown(name)).status).toBe('Running');
@@ -71,7 +71,7 @@ test('it keeps its socket id over starts, and no other one gets it', async () =>
   for (const name of ['s1', 's2']) expect(await setState(name, 'stop')).toBe('');
 });
 
-test('what is for hardware that is not supported names the hardware', async () => {
+test('a setting for unsupported hardware is refused with the name of that hardware', async () => {
   expect(await create('h1', { config: { 'security.sev': 'true' } })).toContain('"security.sev", which needs an AMD processor with SEV');
   const container = { type: 'container', name: 'h1', source: { type: 'none' } };
   const config = { 'nvidia.runtime': 'true' };
@@ -126,7 +126,7 @@ describe('disks', () => {
     expect(statSync(diskOf('d1')).size).toBe(GiB);
   });
 
-  test('a disk that one guest writes to is no other one’s, unless its volume is shared', async () => {
+  test('a writable disk cannot be used by a second VM, unless its volume is shared', async () => {
     const devices = { more: { type: 'disk', pool: 'pool', source: 'block' } };
     expect(await create('d2', { devices })).toContain('Cannot add un-shared custom storage block volume to more than one instance');
     await slice.ok('PATCH', '/1.0/storage-pools/pool/volumes/custom/block', { config: { 'security.shared': 'true' } });
@@ -137,7 +137,7 @@ describe('disks', () => {
   });
 });
 
-test('a disk that has grown comes back with the size that a snapshot has', async () => {
+test('a restore shrinks a grown disk to the size of the snapshot', async () => {
   const sized = (size: string): object => ({ devices: { root: { type: 'disk', path: '/', pool: 'pool', size } } });
   expect(await create('grown', sized('4MiB'))).toBe('');
   expect(await result(slice.ask('POST', '/1.0/instances/grown/snapshots', { name: 'small' }))).toBe('');
@@ -147,7 +147,7 @@ test('a disk that has grown comes back with the size that a snapshot has', async
   expect(statSync(diskOf('grown')).size).toBe(4 * 2 ** 20);
 });
 
-test('a profile may hold devices of containers: a virtual machine goes without them', async () => {
+test('a VM ignores container-only devices from a profile', async () => {
   const devices = { random: { type: 'unix-char', source: '/dev/random', path: '/dev/random' } };
   await slice.ok('POST', '/1.0/profiles', {
     name: 'both',
@@ -159,12 +159,12 @@ test('a profile may hold devices of containers: a virtual machine goes without t
   expect(await create('p2', { devices })).toContain('Unsupported device type');
 });
 
-test('where virtual machines can run, no warning says that they cannot', async () => {
+test('a server that can run VMs has no warning that it cannot', async () => {
   const warnings = (await slice.ok('GET', '/1.0/warnings?recursion=1')) as Warning[];
   expect(warnings.filter(({ type }) => type === 'Instance type not operational')).toEqual([]);
 });
 
-test('hardware of the host reaches the driver, and keeps the instance from saving its memory', async () => {
+test('passthrough devices reach the driver, and prevent a stateful stop', async () => {
   const hardware = new FakeHardware(join(slice.dir, 'hardware'));
   hardware.usb(1, 1, { vendor: '1d6b', product: '0002', class: '09' });
   hardware.usb(1, 4, { vendor: '0951', product: '1666' });

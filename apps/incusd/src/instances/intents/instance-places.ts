@@ -7,8 +7,8 @@ import { MoveSettlement } from './move-settlement.js';
 import { SnapshotRecovery } from './snapshot-recovery.js';
 
 /**
- * Where instances come into being and go, one after the other under each name. A note tells the next start of the daemon where
- * a crash may have come between row and directory; what a failure left there is cleared away before the name is used again.
+ * Serializes the creation, renaming and deletion of instances by name. An intent note tells the next daemon where a crash may have
+ * come between the row and the directory. Leftovers of a failure are removed before the name is used again.
  */
 @Injectable()
 export class InstancePlaces {
@@ -20,7 +20,7 @@ export class InstancePlaces {
     @Inject(MoveSettlement) private readonly moves: MoveSettlement,
   ) {}
 
-  /** Around the making of an instance: the directory first, the row last. */
+  /** Wraps the creation of an instance: the directory first, the row last. */
   creation(volume: InstanceVolume, work: (undo: Undo) => Promise<void>): Promise<void> {
     return this.turns.run(volume.key, async () => {
       await this.moves.settleEarlier(volume);
@@ -29,7 +29,7 @@ export class InstancePlaces {
     });
   }
 
-  /** Around the renaming of an instance: the directory first, the row last. */
+  /** Wraps the renaming of an instance: the directory first, the row last. */
   rename(volume: InstanceVolume, newName: string, work: (undo: Undo) => Promise<void>): Promise<void> {
     return this.turns.run(volume.key, async () => {
       await this.recovery.settleEarlier(volume);
@@ -38,8 +38,8 @@ export class InstancePlaces {
   }
 
   /**
-   * Around the removing of an instance.
-   * @param removeRow From its end on the instance does not exist. @param removeFiles What fails then is done later.
+   * Wraps the deletion of an instance.
+   * @param removeRow After it, the instance no longer exists. @param removeFiles Retried later if it fails.
    */
   removal(volume: InstanceVolume, removeRow: () => Promise<void>, removeFiles: () => Promise<void>): Promise<void> {
     return this.turns.run(volume.key, () => this.intents.run(volume, {}, removeRow, removeFiles));

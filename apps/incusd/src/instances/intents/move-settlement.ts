@@ -14,13 +14,13 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** Pause between two tries while the cluster cannot decide. */
+/** The pause between two attempts while the cluster has no quorum. */
 const RETRY_MS = 5_000;
 
-/** Begins the token of a live migration between servers while the VM belongs to the other server. */
+/** The prefix of the token of a live migration between servers, while the VM belongs to the other server. */
 export const NOT_OURS = 'not-ours:';
 
-/** One end of a move: the volume here, and which move it is. */
+/** One end of a move: the local volume, and the token of the move. */
 export interface MoveEnd {
   readonly volume: InstanceVolume;
   readonly kind: Extract<VolumeIntentKind, 'departure' | 'arrival'>;
@@ -28,11 +28,11 @@ export interface MoveEnd {
 }
 
 /**
- * How a move is over for one of its ends, whatever happened to it or to the other: the rows say where the volume belongs.
+ * Finishes one end of a move, whether the move succeeded, failed or crashed. The rows say where the volume belongs.
  *
- * 1. Settling closes the move first. One that was committed before has put the volume elsewhere, in the rows; one that was
- *    not cannot be committed any more, by nobody. So what is removed then is nobody's volume.
- * 2. The note stays until that is done. As long as it stands, the instance is not started here.
+ * 1. Settling first closes the move. A committed move has already changed the rows, and an uncommitted one can no longer be committed.
+ *    So a volume that is removed afterwards belongs to no instance.
+ * 2. The intent note stays until that is done. While it exists, the instance cannot start on this member.
  */
 @Injectable()
 export class MoveSettlement {
@@ -55,7 +55,7 @@ export class MoveSettlement {
     @Log private readonly log: Log,
   ) {}
 
-  /** Before anything is done to the volume. */
+  /** Call before the volume is touched. */
   note({ volume, kind, token }: MoveEnd): void {
     this.underway.add(token);
     this.local.noteVolumeIntent(volume, { kind, value: token });
@@ -69,7 +69,7 @@ export class MoveSettlement {
     return { ...end, token };
   }
 
-  /** @returns Whether the volume belongs here. @throws Fault `unavailable` while nobody can tell; it is tried again then, until it is done. */
+  /** @returns Whether the volume belongs here. @throws Fault `unavailable` without a quorum; settling is then retried in the background. */
   async settle(end: MoveEnd): Promise<boolean> {
     try {
       return await this.settleNow(end);
@@ -99,7 +99,7 @@ export class MoveSettlement {
     }
   }
 
-  /** What earlier moves left under a name, before it is used again: their next try would come too late. */
+  /** Settles earlier moves under a name before it is reused, because their retry would come too late. */
   async settleEarlier({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
     for (const noted of this.local.volumeIntents()) {
       const end = endOf(noted);
@@ -139,7 +139,7 @@ export class MoveSettlement {
     return belongsHere;
   }
 
-  /** One that moved while it ran stands still at both ends until here. */
+  /** A live-migrated VM is paused at both ends until this resumes or ends it. */
   private async settleVm(volume: InstanceVolume, isHere: boolean): Promise<void> {
     const driver = this.runtime.allDrivers.find(({ type }) => type === volume.type);
     if (driver === undefined || !canMoveLive(driver)) return;

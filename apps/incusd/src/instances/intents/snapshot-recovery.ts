@@ -14,7 +14,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 /** Notes about custom volumes and pools are completed by the storage feature. */
 export const isOfInstance = ({ type }: Pick<NotedIntent, 'type'>): boolean => type === 'container' || type === 'virtual-machine';
 
-/** Finishes, or takes back, what a crash interrupted between a note and its end. Every step may be repeated. */
+/** Finishes or undoes the changes whose intent notes a crash left behind. Every step is safe to repeat. */
 @Injectable()
 export class SnapshotRecovery {
   constructor(
@@ -26,7 +26,7 @@ export class SnapshotRecovery {
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
   ) {}
 
-  /** Everything but frozen processes: those are {@link thaw}'s, once it is known what runs. The rows decide. */
+  /** The rows decide the outcome. Frozen guests are left to {@link thaw}, which runs after the running guests have been found. */
   async settle(noted: NotedIntent): Promise<void> {
     const volume: InstanceVolume = {
       pool: noted.pool,
@@ -49,11 +49,11 @@ export class SnapshotRecovery {
         if (instance?.config['volatile.uuid.generation'] === noted.value) await this.snapshots.finishRestore(volume);
         else await this.snapshots.undoRestore(volume);
         break;
-      // Both ends of a move are settled with its other end in mind: `migration/move-settlement.ts`.
+      // `MoveSettlement` settles both ends of a move.
       case 'departure':
       case 'arrival':
       case 'freeze':
-      // Only custom volumes are ever cleared: the storage feature's own.
+      // Only custom volumes are cleared, and the storage feature recovers those.
       case 'clear':
         return;
       default:
@@ -63,8 +63,8 @@ export class SnapshotRecovery {
   }
 
   /**
-   * What earlier changes of an instance left unfinished. Must be called inside its turn, or before there is an instance of
-   * that name: then nothing noted is under way. Moves are settled with their other end in mind.
+   * Settles what earlier changes of an instance left unfinished, except moves. Must be called inside its turn, or before an instance
+   * of that name exists, so that no noted change is still in progress.
    */
   async settleEarlier({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
     const isSettled = ({ kind }: NotedIntent): boolean => kind === 'presence' || kind === 'rename' || kind === 'restore';
@@ -72,7 +72,7 @@ export class SnapshotRecovery {
       if (isOfInstance(noted) && noted.project === project && noted.name === name && isSettled(noted)) await this.settle(noted);
   }
 
-  /** Lets processes run again that were frozen for a copy. */
+  /** Resumes a guest that was frozen for a copy. */
   async thaw(noted: NotedIntent): Promise<void> {
     const instance = this.instanceOf(noted);
     if (instance !== undefined && this.runtime.isFrozen(instance.id)) {

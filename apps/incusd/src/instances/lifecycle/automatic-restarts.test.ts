@@ -19,14 +19,14 @@ afterAll(() => slice.dispose());
 const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
 const state = (action: string): Promise<void> => done(slice.ask('PUT', '/1.0/instances/c1/state', { action, force: true }));
 
-test('ten within a minute, for each instance', () => {
+test('each instance gets at most ten automatic restarts a minute', () => {
   const restarts = new AutomaticRestarts();
   const allowed = (id: number, fromMs: number): number =>
     Array.from({ length: 20 }, (_, index) => restarts.allow(id, fromMs + index)).filter(Boolean).length;
   expect([allowed(1, 0), allowed(2, 0), allowed(1, 30_000), allowed(1, 60_000 + 9)]).toEqual([10, 10, 0, 10]);
 });
 
-test('an instance is brought back after it ended by itself, not after somebody stopped it', async () => {
+test('boot.autorestart restarts an instance that ended by itself, but not one that a user stopped', async () => {
   await state('start');
   (slice.get(InstanceRuntime).driver('container') as FakeDriver).end('c1');
   const restarts = (): string[] => slice.actions().filter((action) => action.startsWith('instance-restarted'));

@@ -12,7 +12,7 @@ import { type NetworkDrivers, NetworkDriversOf } from '../../networks/network-dr
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
-/** What is left of a change that fails at its last step, the database. */
+/** Changes that fail at their last step, the database transaction, must be undone. */
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -67,7 +67,7 @@ test('an instance that could not be deleted keeps its addresses', async () => {
   await slice.ok('GET', C1);
 });
 
-test('a change that could not be stored is taken back from what runs, addresses included', async () => {
+test('a change that could not be stored is undone in the running instance, addresses included', async () => {
   await state('start');
   const applied = (): unknown => slice.get(InstanceRuntime).applied(slice.get(InstanceRuntime).runningIds()[0] ?? 0)?.nics;
   const [nics, before] = [applied(), reserved()];
@@ -82,7 +82,7 @@ test('a change that could not be stored is taken back from what runs, addresses 
   await state('stop');
 });
 
-test('a failed change, start or rename costs an instance neither its lease nor its name', async () => {
+test('a failed change, start or rename keeps the DHCP lease and DNS name of the instance', async () => {
   const driver = slice.get<InstanceDrivers>(InstanceDriversOf.token as never).get('container') as FakeDriver;
   const { endedLeases } = networks();
   const [ended, before] = [endedLeases.length, reserved()];
@@ -104,7 +104,7 @@ test('a failed change, start or rename costs an instance neither its lease nor i
   await slice.ok('PUT', '/1.0/profiles/extra', {});
 });
 
-test('a busy instance does not hold up the profile it uses', async () => {
+test('a profile change gives up on a busy instance, and is not applied to it later', async () => {
   const runtime = slice.get(InstanceRuntime);
   const [id = 0] = runtime.runningIds();
   let finish = (): void => undefined;
@@ -117,7 +117,7 @@ test('a busy instance does not hold up the profile it uses', async () => {
   expect(late).not.toHaveBeenCalled();
 });
 
-test('a profile that an instance cannot follow is saved, and says which instance', async () => {
+test('a profile change that fails for an instance is saved, and the error names the instance', async () => {
   jest.spyOn(slice.get(InstanceRuntime), 'mayRun').mockReturnValue(true);
   jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon').mockRejectedValueOnce(new Error('Instance is busy running a "stop" operation'));
   const answer = await slice.ask('PUT', '/1.0/profiles/extra', { config: { 'user.a': 'b' } });
@@ -128,7 +128,7 @@ test('a profile that an instance cannot follow is saved, and says which instance
   expect(((await slice.ok('GET', '/1.0/profiles/extra')) as Profile).config).toEqual({ 'user.a': 'b' });
 });
 
-test('a pattern for names of snapshots cannot lead out of their folder', async () => {
+test('snapshots.pattern cannot escape the snapshot directory', async () => {
   await slice.ok('PATCH', C1, { config: { 'snapshots.pattern': '../../x%d' } });
   const answer = await slice.ask('POST', `${C1}/snapshots`, {});
   expect(answer.status).toBe(400);
@@ -136,7 +136,7 @@ test('a pattern for names of snapshots cannot lead out of their folder', async (
   expect(await slice.ok('GET', `${C1}/snapshots`)).toEqual([]);
 });
 
-test('a profile named twice is the mistake of who asks', async () => {
+test('a request that names a profile twice is refused with 400', async () => {
   const twice = { profiles: ['default', 'default'] };
   for (const answer of [
     await slice.ask('POST', '/1.0/instances', { name: 'twice', source: { type: 'none' }, ...twice }),
@@ -158,7 +158,7 @@ test('a proxy cannot listen at an address that a network forwards, nor the other
   expect((await slice.ask('POST', forwards, { listen_address: '192.0.2.9' })).status).toBe(400);
 });
 
-test('an optional disk whose source cannot be looked at stops the start, and a missing one does not', async () => {
+test('an optional disk with an inaccessible source fails the start, and one with a missing source does not', async () => {
   const source = join(slice.dir, 'loop');
   const devices = { data: { type: 'disk', path: '/data', source, required: 'false' } };
   await done(slice.ask('POST', '/1.0/instances', { name: 'optional', source: { type: 'none' }, devices }));

@@ -11,7 +11,7 @@ import { OperationsService } from '../../operations/operations.service.js';
 import { GuestDiscovery } from '../startup/guest-discovery.js';
 import { InstanceAutostart } from '../startup/instance-autostart.js';
 
-/** Instances that do not end when they are asked to, or do not answer at all. */
+/** Races between stop requests, restarts and the guest. */
 
 let slice: DaemonSlice;
 let driver: FakeDriver;
@@ -60,7 +60,7 @@ test('a forced restart does not wait for a clean stop, nor for a clean restart',
   await done(setState('stop', true));
 });
 
-test('an instance that hangs is shown so, and its forced end waits for nothing that is done to it', async () => {
+test('a hung instance has the status Error, and a forced stop or restart does not wait for other requests', async () => {
   let fail = (_error: Error): void => undefined;
   const frozen = jest.spyOn(driver, 'freeze').mockImplementation(() => new Promise((_resolve, reject) => (fail = reject)));
   jest.spyOn(driver, 'kill').mockImplementation(async ({ key }) => {
@@ -87,7 +87,7 @@ test('an instance that hangs is shown so, and its forced end waits for nothing t
   expect((await shown()).config).toMatchObject({ 'volatile.last_state.power': 'STOPPED' });
 });
 
-test('a host that goes down does not wait for a clean stop longer than the instance may take', async () => {
+test('a host shutdown waits for a clean stop no longer than boot.host_shutdown_timeout', async () => {
   await slice.ok('PATCH', '/1.0/instances/c1', { config: { 'boot.host_shutdown_timeout': '1' } });
   const asked = jest.spyOn(driver, 'requestShutdown').mockResolvedValue();
   const clean = await setState('stop');
@@ -97,7 +97,7 @@ test('a host that goes down does not wait for a clean stop longer than the insta
   expect((await shown()).status).toBe('Stopped');
 });
 
-test('an instance that ends just before it is asked to is cleaned up all the same', async () => {
+test('a clean stop succeeds if the guest ends just before the shutdown request', async () => {
   jest.spyOn(driver, 'requestShutdown').mockImplementation(async ({ key }) => {
     setTimeout(() => driver.end(key), 20);
     throw new Fault('invalid', 'Instance is not running');
@@ -106,7 +106,7 @@ test('an instance that ends just before it is asked to is cleaned up all the sam
   expect(await shown()).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'STOPPED' } });
 });
 
-test('an instance that is ended while it is asked whether it responds again stays ended', async () => {
+test('an unresponsive instance that is stopped during a probe stays stopped', async () => {
   const instance = slice.store.readNow((view) => findInstance(view, 'default', 'c1')) as InstanceRecord;
   const silent = { pid: 1, isUnresponsive: true } as const;
   let answer = (_handle: InstanceHandle): void => undefined;

@@ -39,7 +39,7 @@ const run = (stage: StartStage, ...lines: string[]): Promise<void> => {
   return scriptlet.atStage({ id, config: { [KEY]: source } } as unknown as InstanceSpec, stage, machine);
 };
 
-describe('the scriptlet of a machine that starts', () => {
+describe('raw.qemu.scriptlet', () => {
   test.each([
     ['foo', 'line 1: undefined: foo'],
     ['def qemu_hook(instance):\n    pass\n', 'defines arguments'],
@@ -58,7 +58,7 @@ describe('the scriptlet of a machine that starts', () => {
     expect(machine.command).toEqual({ words: ['-S', '-msg', '2'], sections: [{ name: 'device "gpu"', entries: { driver: 'VGA' } }] });
   });
 
-  test('talks to QEMU, in the three ways that there are', async () => {
+  test('sends QMP commands in all three forms', async () => {
     await run(
       'pre-start',
       'same = run_qmp({"execute": "query-status"})["return"] == run_command("query-status")',

@@ -11,10 +11,10 @@ import { StoreOf } from '../../store.port.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { CHANGES, COMMANDS, FUNCTION, FUNCTIONS, KEY, LOGS } from '../admission/start-scriptlet-check.js';
 
-/** Fields of an instance that hold maps: everything in them is found by its key. */
+/** Fields of an instance that are maps, so the scriptlet reads them by key. */
 const MAPS = new Set(['config', 'devices', 'expanded_config', 'expanded_devices']);
 
-/** Runs an operator's own program at the moments of a virtual machine's start (`raw.qemu.scriptlet`). */
+/** Runs `raw.qemu.scriptlet` at each stage of a VM's start. */
 @Injectable()
 export class StartScriptlet {
   constructor(
@@ -23,7 +23,7 @@ export class StartScriptlet {
     @Log private readonly log: Log,
   ) {}
 
-  /** @throws Fault, in the contract's words */
+  /** @throws Fault with the message of Incus */
   readonly atStage: StageListener = async ({ id, config }, stage, machine) => {
     const source = config[KEY] ?? '';
     if (source === '') return;
@@ -92,7 +92,7 @@ const valueOf = (data: unknown): Value => fromData(data, () => true);
 function wordsIn(given: unknown, before: readonly string[]): readonly string[] {
   if (!Array.isArray(given) || !given.every((word) => typeof word === 'string'))
     throw new ScriptError('set_qemu_cmdline requires a list of strings');
-  // The server has prepared a firmware, or none.
+  // The daemon has already chosen the firmware.
   if (['-bios', '-kernel'].some((word) => given.includes(word) !== before.includes(word)))
     throw new ScriptError('Addition or deletion of -bios or -kernel is unsupported');
   return given;

@@ -13,7 +13,7 @@ import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { renderSnapshot } from './snapshot-render.js';
 
 /**
- * What is described must be consistent, or it could not be recovered from.
+ * An instance with inconsistent snapshot rows could not be recovered from its `backup.yaml`.
  * @throws Fault `internal`
  */
 export function requireDescribable(view: View, { id }: Pick<InstanceRecord, 'id'>): void {
@@ -23,7 +23,7 @@ export function requireDescribable(view: View, { id }: Pick<InstanceRecord, 'id'
   throw new Fault('internal', `Failed to create instance backup file: ${differs}`, { instanceSnapshots, volumeSnapshots });
 }
 
-/** All that it takes to make the instance anew from its files, as the contract writes it into backups. */
+/** Everything needed to recreate the instance from its files, in the format of Incus backups. */
 export function describeForBackup(
   view: View,
   subject: {
@@ -48,7 +48,7 @@ export function describeForBackup(
       description: pool.description,
       name: pool.name,
       driver: pool.driver,
-      // Who uses things is no part of them.
+      // `used_by` is not part of a backup.
       used_by: [],
       status: pool.status,
       locations: [...pool.locations],

@@ -3,7 +3,7 @@ import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
 import type { BackupRecord } from '@incus/db/repositories/backups.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 
-/** A backup as the contract shows it, fields in its order. */
+/** A backup as the API shows it, with the field order of Incus. */
 export const renderBackup = (backup: BackupRecord): InstanceBackup => ({
   name: backup.name,
   created_at: backup.createdAt,

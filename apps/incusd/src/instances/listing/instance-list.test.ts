@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-/** Keys in the order they were sent, which comparing objects would not see. */
+/** The keys in the order they were sent, which a comparison of objects would ignore. */
 const texts = (instances: readonly Instance[]): string[] => instances.map((instance) => JSON.stringify(instance));
 
 test.each([
@@ -36,10 +36,10 @@ test.each([
   ['&all-projects=true', ['bare', 'devices', 'layered', 'plain', 'elsewhere']],
   ['&all-projects=yes', ['bare', 'devices', 'layered', 'plain', 'elsewhere']],
   ['&project=other', ['elsewhere']],
-])('a list put together as text says what one of objects says (%j)', async (query, names) => {
+])('a list assembled as text equals the list rendered from objects (%j)', async (query, names) => {
   const listed = (await slice.ok('GET', `/1.0/instances?recursion=1${query}`)) as Instance[];
   expect(listed.map(({ name }) => name)).toEqual(names);
-  // A filter has to look at each, so it makes objects.
+  // A filter forces the list to be rendered from objects.
   const built = (await slice.ok('GET', `/1.0/instances?recursion=1&filter=name+ne+nothing${query}`)) as Instance[];
   expect(texts(listed)).toEqual(texts(built));
   for (const instance of listed) {
@@ -48,7 +48,7 @@ test.each([
   }
 });
 
-test('a list that was asked for a moment ago shows what has changed since', async () => {
+test('a repeated list request shows the changes since the previous one', async () => {
   const list = async (): Promise<Instance | undefined> =>
     ((await slice.ok('GET', '/1.0/instances?recursion=1')) as Instance[]).find(({ name }) => name === 'plain');
   expect(await list()).toMatchObject({ description: '', status: 'Running' });
@@ -59,7 +59,7 @@ test('a list that was asked for a moment ago shows what has changed since', asyn
   expect(await list()).toMatchObject({ description: 'changed', status: 'Stopped' });
 });
 
-test('an empty list is one', async () => {
+test('a list without instances is an empty array', async () => {
   await slice.ok('POST', '/1.0/projects', { name: 'empty' });
   expect(await slice.ok('GET', '/1.0/instances?recursion=1&project=empty')).toEqual([]);
 });

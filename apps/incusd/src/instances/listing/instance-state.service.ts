@@ -64,14 +64,14 @@ export class InstanceStateService {
         os_info: live.os_info,
       };
     } catch (error) {
-      // It may have ended while we looked; the list must not fail for one instance.
+      // The guest may have ended during the query. One instance must not fail the whole list.
       if (this.runtime.isRunning(instance.id))
         this.log.warn({ err: error, instance: instance.name }, 'could not read the state of an instance');
       return { status, status_code: code, disk, ...idle };
     }
   }
 
-  /** A virtual machine tells its addresses only through its agent; until that runs, the networks know some of them. */
+  /** A VM reports its addresses only through its agent. Until the agent runs, the networks' leases provide some of them. */
   private async addressed(instance: InstanceRecord, found: InstanceState['network']): Promise<NonNullable<InstanceState['network']>> {
     const network = found ?? {};
     const isTold = Object.values(network).some(({ addresses }) => addresses.length > 0);

@@ -31,10 +31,10 @@ import type { RemoteInstance } from '../../member/internal-calls.js';
 import { RemoteInstances } from './remote-instances.service.js';
 import { renderSnapshot } from './snapshot-render.js';
 
-/** How many instances are asked for live figures at once. */
+/** How many instances are queried for their state in parallel. */
 const STATE_CONCURRENCY = 16;
 
-/** What the contract says of instances that were never started. */
+/** The last-used time that Incus shows for an instance that was never started. */
 const NEVER_USED = '1970-01-01T00:00:00Z';
 
 /** Input of an instance's ETag. */
@@ -121,7 +121,7 @@ export class InstancesService {
     return this.store.read((view) => getInstance(view, caller.project, name));
   }
 
-  /** One instance. Another member's is shown here only to who accepts old answers, while that member is away. */
+  /** One instance. That of an offline member is shown only to callers that accept stale reads. */
   async shown(record: InstanceRecord, isFull: boolean): Promise<Instance> {
     const remote = (await this.remote.ask([record], isFull)).get(record.id);
     return isFull ? this.full(record, remote) : this.render(record, remote);
@@ -135,7 +135,7 @@ export class InstancesService {
     return this.fullOf(record, snapshots, backups, remote);
   }
 
-  /** Sizes of snapshots are left out here, as in the contract: asking a pool about each would make lists slow. */
+  /** As in Incus, snapshot sizes are left out: a pool query for each would make lists slow. */
   private async fullOf(
     record: InstanceRecord,
     snapshots: readonly InstanceSnapshotRecord[],
@@ -145,13 +145,13 @@ export class InstancesService {
     return {
       ...this.render(record, remote),
       backups: backups.map(renderBackup),
-      // The contract has null where nobody answers.
+      // Incus has null for an instance whose member does not answer.
       state: remote === undefined ? await this.stateOf(record) : (remote.state as InstanceState),
       snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
     };
   }
 
-  /** An instance as the contract shows it, fields in its order. @param remote What its member told of it, where that is another one. */
+  /** An instance as the API shows it, with the field order of Incus. @param remote The state that another member reported for it. */
   render(record: InstanceRecord, remote?: RemoteInstance): Instance {
     const { status, code } = remote ?? this.runtime.status(record);
     return {
@@ -179,11 +179,11 @@ export class InstancesService {
     return this.states.state(record);
   }
 
-  /** A project that does not exist has no instances: so Incus has it. */
+  /** As in Incus, a project that does not exist has no instances. */
   private readonly scope = (caller: Caller): string | undefined => (caller.allProjects ? undefined : caller.project);
 }
 
-/** An instance as {@link InstancesService.render} shows it, as text, but for its status: that one is not in the database. */
+/** The JSON text of {@link InstancesService.render} without the status, which is not in the database. */
 interface TextBesideStatus extends Pick<InstanceText['row'], 'id' | 'project' | 'name' | 'nodeId'> {
   readonly before: string;
   readonly after: string;

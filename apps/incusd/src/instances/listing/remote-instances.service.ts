@@ -6,13 +6,13 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 
-/** A list does not wait longer for a member that hangs. */
+/** How long a list waits for a hung member. */
 const BUDGET_MS = 4_000;
 
-/** What is said of an instance whose member does not answer. */
+/** The state shown for an instance whose member does not answer. */
 const UNKNOWN: RemoteInstance = { status: STATUS_NAMES[StatusCode.Error], code: StatusCode.Error, state: null };
 
-/** How the instances of other members are: asked all at once, and who does not answer in time delays nobody. */
+/** Gets the state of other members' instances. All members are queried in parallel, with a timeout. */
 @Injectable()
 export class RemoteInstances {
   constructor(
@@ -21,7 +21,7 @@ export class RemoteInstances {
     @Log private readonly log: Log,
   ) {}
 
-  /** @returns By the instance's key; nothing for those of this member. */
+  /** @returns The states by instance key, without the instances of this member. */
   async ask(
     instances: readonly { readonly id: number; readonly nodeId: number }[],
     withState: boolean,

@@ -8,10 +8,10 @@ import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 
-/** How the contract says that nobody knows what a snapshot takes. */
+/** The size that Incus shows when it is unknown. */
 const UNKNOWN_SIZE = -1;
 
-/** A snapshot as the contract shows it, fields in its order. Profiles are the instance's of today. */
+/** A snapshot as the API shows it, with the field order of Incus. Its profiles are the instance's current ones. */
 export function renderSnapshot(
   instance: InstanceRecord,
   snapshot: InstanceSnapshotRecord,

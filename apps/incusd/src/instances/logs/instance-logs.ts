@@ -33,13 +33,13 @@ export class InstanceLogs {
     return [...(await this.files(instance)).keys()].filter((name) => LOG_NAME.test(name)).sort();
   }
 
-  /** @returns Path of a file that is there. @throws Fault `invalid` for a name that is none, `not-found` */
+  /** @returns The path of an existing file. @throws Fault `invalid` for an invalid name, `not-found` */
   async path(instance: InstanceRecord, name: string): Promise<string> {
     if (!LOG_NAME.test(name)) throw invalid(`Log file name ${quote(name)} not valid`);
     return requireFile((await this.files(instance)).get(name));
   }
 
-  /** Removes what a driver wrote beside its main log. @throws Fault `invalid` for a name that is none or is kept, `not-found` */
+  /** Removes a log file other than the driver's main log. @throws Fault `invalid` for an invalid or protected name, `not-found` */
   async remove(instance: InstanceRecord, name: string): Promise<void> {
     if (!LOG_NAME.test(name)) throw invalid(`Log file name ${quote(name)} not valid`);
     if (!name.endsWith('.log') || KEPT.has(name)) throw invalid('Only log files excluding qemu.log and lxc.log may be deleted');
@@ -51,7 +51,7 @@ export class InstanceLogs {
     return names.filter((name) => EXEC_OUTPUT_NAME.test(name)).sort();
   }
 
-  /** @returns Path of a file that is there. @throws Fault `invalid` for a name that is none, `not-found` */
+  /** @returns The path of an existing file. @throws Fault `invalid` for an invalid name, `not-found` */
   async execOutputPath(instance: InstanceRecord, name: string): Promise<string> {
     if (!EXEC_OUTPUT_NAME.test(name)) throw invalid(`Exec record-output file name ${quote(name)} not valid`);
     return requireFile(join(this.execOutputFolder(instance), name));

@@ -62,7 +62,7 @@ export class LogsController {
     return sync();
   }
 
-  /** The source says `backups` where it means `logs`: clients compare it with what Incus sends. */
+  /** The event's source has `backups` instead of `logs`, as in Incus, because clients match on it. */
   private announce(caller: Caller, action: string, { project, name }: InstanceRecord, file: string): void {
     this.events.lifecycle(lifecycleEvent(caller, { action, path: ['instances', name, 'backups', file], project, name }));
   }

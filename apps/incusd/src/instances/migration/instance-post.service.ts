@@ -33,7 +33,7 @@ export class InstancePostService {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @param target A member's name, `@GROUP`, or empty. @throws Fault before any operation is made */
+  /** @param target A member's name, `@GROUP`, or empty. @throws Fault before an operation is created */
   async post(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string): Promise<Operation> {
     if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
     if (target !== '' && !this.thisMember.isClustered) throw invalid('Target only allowed when clustered');

@@ -15,7 +15,7 @@ const BITMAPS_MAX = 64;
 
 const notRunning = (): Fault => invalid('Dirty bitmaps need a running instance that has the disk');
 
-/** Dirty bitmaps on the disks of running machines. They are kept in QEMU's memory only. */
+/** Dirty bitmaps on the disks of running VMs. They exist only in QEMU's memory. */
 @Injectable()
 export class BitmapsService {
   constructor(

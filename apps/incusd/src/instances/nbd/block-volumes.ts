@@ -17,7 +17,7 @@ import { rootDisk } from '../core/device-selectors.js';
 
 export const rootOf = (instance: InstanceRecord): Attachment => ({ instance, device: rootDisk(instance.expandedDevices)[0] });
 
-/** Finds block volumes and the machines that use them. */
+/** Finds block volumes and the VMs that use them. */
 @Injectable()
 export class BlockVolumes {
   constructor(
@@ -60,7 +60,7 @@ export class BlockVolumes {
     );
   }
 
-  /** @returns Undefined when no machine runs with the volume. @throws Fault `conflict` unless a single QEMU on this member sees all writes */
+  /** @returns Undefined if no running VM has the volume. @throws Fault `conflict` unless a single QEMU on this member sees all writes */
   runningAttachment(volume: StorageVolumeRecord): Attachment | undefined {
     const member = this.store.readNow((view) => this.mounts.memberId(view));
     const [first, ...others] = this.attachments(volume).filter((one) =>

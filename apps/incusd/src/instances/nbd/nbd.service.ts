@@ -19,7 +19,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { BlockVolumes, rootOf } from './block-volumes.js';
 import { NbdSession, noSession } from './nbd-session.js';
 
-/** Activities that are refused during a session. A running machine can always be stopped, which ends its session. */
+/** Activities that are refused during a session. A running VM can always be stopped, which ends its session. */
 const REFUSED_RUNNING: readonly Activity[] = ['export', 'delete', 'rename', 'restore', 'move'];
 const REFUSED_STOPPED: readonly Activity[] = [...REFUSED_RUNNING, 'start', 'restart'];
 const REFUSED_WRITABLE: readonly Activity[] = [...REFUSED_STOPPED, 'snapshot'];
@@ -29,11 +29,11 @@ const STOP_WAIT_MS = 5_000;
 
 const changed = (): Fault => conflict('The instance was started, stopped or changed during the request; retry');
 
-/** NBD connections to block volumes and to the disks of running machines. The caller closes the connection. */
+/** NBD connections to block volumes and to the disks of running VMs. The caller closes the connection. */
 @Injectable()
 export class NbdService {
   private readonly sessions = new Set<NbdSession>();
-  /** Sessions with all disks of a machine, which further clients can join. By instance id. */
+  /** Sessions with all disks of a VM, which more clients can join. By instance ID. */
   private readonly joinable = new Map<number, NbdSession>();
 
   constructor(
@@ -64,7 +64,7 @@ export class NbdService {
     }
     return this.inTurn(found, (instance) => {
       if (!this.runtime.isRunning(instance.id)) throw invalid('Exporting all disks over NBD is only available on running instances');
-      // Generated drives are no data of the guest, and that of the agent holds its key.
+      // Generated drives hold no guest data, and the agent's drive contains its private key.
       const extra = attachedDisks(instance.expandedDevices).filter(([, { pool, source = '' }]) => pool || source.startsWith('/'));
       const exports = [rootOf(instance).device, ...extra.map(([device]) => device)].map((device) => ({ device, name: device }));
       const session = this.openSnapshot(instance, exports);
@@ -95,9 +95,9 @@ export class NbdService {
     return this.open(lock, this.serveDisk(root, isWritable), root.name).connect();
   }
 
-  /** A custom volume that no running machine has. Called in the volume's turn. */
+  /** For a custom volume that no running VM has. Called in the volume's turn. */
   private connectUnused(volume: StorageVolumeRecord, isWritable: boolean): Promise<Duplex> {
-    // The lock is this member's: another one could start an instance with the volume.
+    // The lock is local to this member, so another member could start an instance with the volume.
     if (isWritable && this.pools.isShared(volume)) throw notImplemented('writable NBD for custom volumes in pools that members share');
     const lock = this.turns.lockForNbd(volume);
     const serve = async (): Promise<NbdServer> => {
@@ -120,7 +120,7 @@ export class NbdService {
     const server = this.volumes.access(instance.type).serveSnapshot(this.specs.known(instance), exports);
     const lock = this.runtime.lockForNbd(instance, REFUSED_RUNNING);
     const session = this.open(lock, server, instance.name);
-    // A client that does not read would not notice the end of the machine.
+    // A client that does not read would not notice that the VM has stopped.
     const stopWatching = this.runtime.onChange(() => void (this.runtime.isRunning(instance.id) || session.end()));
     void lock.released.then(() => {
       stopWatching();
@@ -145,7 +145,7 @@ export class NbdService {
   }
 }
 
-/** The saved memory holds the guest's view of its file systems, which would no longer match the disk. */
+/** The saved state holds the guest's view of its file systems, which would no longer match the disk. */
 function refuseSavedState({ name, stateful }: InstanceRecord): void {
   if (stateful) throw invalid(`Writable NBD is not possible while instance ${quote(name)} has a saved state. Start it and shut it down`);
 }

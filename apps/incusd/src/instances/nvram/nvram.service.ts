@@ -7,7 +7,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** The UEFI variables of virtual machines. */
+/** The UEFI variables of VMs. */
 @Injectable()
 export class NvramService {
   constructor(
@@ -42,7 +42,7 @@ export class NvramService {
 
   private requireOff(instance: InstanceRecord): void {
     if (this.runtime.isRunning(instance.id)) throw invalid('UEFI variables cannot be modified on running VMs');
-    // The saved memory has its own copy of the flash, which QEMU writes back.
+    // The saved state has its own copy of the flash, which QEMU writes back.
     if (instance.stateful)
       throw invalid('UEFI variables cannot be modified while the instance has a saved state. Start it and shut it down');
   }

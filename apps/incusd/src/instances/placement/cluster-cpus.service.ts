@@ -59,7 +59,7 @@ export class ClusterCpus {
       try {
         running[instance.id] = await driver.runningCpu(this.specs.known(instance));
       } catch (error) {
-        // One VM that hangs must not cost the others their answers. The target of its migration checks the flags again.
+        // One hung VM must not fail the answer for the others. The target of its migration checks the flags again.
         this.log.warn({ reason: messageOf(error), instance: instance.name }, 'could not read the CPU flags of a VM');
       }
     };
@@ -175,7 +175,7 @@ export class ClusterCpus {
 function refusalOf(cpu: RunningCpu, target: Answer): string | undefined {
   if (target === 'silent') return undefined;
   if (target === 'outdated') return cpu.isPlain ? undefined : 'needs an upgrade to keep the CPUs and devices of the VM';
-  // A member that cannot run VMs says why when it is asked to.
+  // A member that cannot run VMs gives its own reason when the migration begins.
   const missing = target.host === undefined ? undefined : missingFlags(cpu.flags, target.host.flags);
   return missing === undefined ? undefined : `lacks ${missing}`;
 }

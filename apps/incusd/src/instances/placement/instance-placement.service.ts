@@ -23,17 +23,17 @@ import { withImageDefaults } from '../core/image-defaults.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { checkTarget } from '../../member/member-targets.js';
 
-/** Where a new instance goes, and the request as that member is to read it. */
+/** The member for a new instance, and the request to send to it. */
 export interface ChosenPlace {
-  /** Undefined: here. */
+  /** Undefined: this member. */
   readonly node: NodeRecord | undefined;
   readonly post: InstancesPost;
 }
 
-/** Checks before an operation exists may take as long as an image's arrival there is not waited for. */
+/** The timeout for validation on the other member, which does not include an image download. */
 const ANSWER_MS = 60_000;
 
-/** On which member of the cluster a new instance will be, and how the request gets there. */
+/** Chooses the cluster member for a new instance, and forwards the request to it. */
 @Injectable()
 export class InstancePlacement {
   constructor(
@@ -50,7 +50,7 @@ export class InstancePlacement {
   /**
    * @param target A member's name, `@GROUP`, or empty.
    * @throws Fault `not-found` for a target that does not exist, `forbidden` for one that the
-   * project may not use or that is evacuated, `internal` when no member will do
+   * project may not use or that is evacuated, `internal` when no member is suitable
    */
   async choose(caller: Caller, post: Readonly<InstancesPost>, target: string): Promise<ChosenPlace> {
     if (!this.thisMember.isClustered) {
@@ -79,9 +79,9 @@ export class InstancePlacement {
   }
 
   /**
-   * Where it would go and why, without creating anything.
+   * A dry run: which member would be chosen, and why.
    *
-   * @param target `@GROUP` or empty. @param member The only one that will do. @throws Fault as {@link choose}
+   * @param target `@GROUP` or empty. @param member Restricts the choice to this member. @throws Fault as {@link choose}
    */
   async explain(caller: Caller, post: InstancesPost, target: string, member?: string): Promise<Placement> {
     const isHere = post.source.type === 'image' && !isRemote(post.source);
@@ -106,11 +106,11 @@ export class InstancePlacement {
   }
 
   /**
-   * Where an instance moves to.
+   * Chooses the target of a move.
    *
-   * @param target A member's name or `@GROUP`: then not where it is. @param project The one it will be in.
+   * @param target A member's name, or `@GROUP` for a member other than the current one. @param project The project after the move.
    * @param isLive It keeps running, so a member of the group needs its CPU flags.
-   * @throws Fault `not-found`, `invalid`, `forbidden`; `internal` when no member will do
+   * @throws Fault `not-found`, `invalid`, `forbidden`; `internal` when no member is suitable
    */
   async chooseForMove(
     caller: Caller,
@@ -130,7 +130,7 @@ export class InstancePlacement {
       };
     });
     const request = { reason: 'relocation', project, name, type, config, devices } as const;
-    // Of a member that was asked for the scriptlet can only say no.
+    // The scriptlet can only reject a named member.
     const member = await this.scriptlet.choose(request, group === '' ? [target] : suitable(candidates, wish));
     if (group === '') return { node: this.store.readNow((view) => getNode(view, target)), group };
     const others = candidates.filter((candidate) => candidate.name !== location);
@@ -141,31 +141,31 @@ export class InstancePlacement {
     throw new Fault('internal', `Couldn't find a cluster member for the instance: ${explain(placement)}`, detail);
   }
 
-  /** Passes a request on. @returns The operation that the other member began. */
+  /** Forwards a request. @returns The operation that the other member began. */
   async forward(caller: Caller, node: NodeRecord, post: InstancesPost): Promise<OperationRecord> {
     const path = `/1.0/instances?project=${encodeURIComponent(caller.project)}&target=${encodeURIComponent(node.name)}`;
     return this.peers.ask<OperationRecord>(node, { method: 'POST', path, body: post, timeoutMs: ANSWER_MS }, caller);
   }
 
-  /** Copies are made where their source is. */
+  /** A copy is made on the member that has its source. */
   private copiedFrom(caller: Caller, post: InstancesPost, target: string | undefined): NodeRecord | undefined {
     const node = this.store.readNow((view) => {
       const wanted = target === undefined ? undefined : findNode(view, target);
       if (target !== undefined && wanted === undefined) throw notFound('Cluster member not found');
-      // What is refreshed is where it is.
+      // A refresh runs on the member that has the existing instance.
       const refreshed = post.source.refresh === true ? ownerOfInstance(view, caller.project, post.name) : undefined;
       if (refreshed !== undefined) return refreshed;
       if (post.source.type !== 'copy') return wanted;
       const project = (post.source.project ?? '') === '' ? caller.project : (post.source.project ?? '');
       const owner = ownerOfInstance(view, project, splitSnapshotName(post.source.source ?? '').parent);
-      // From another member it is a migration.
+      // A copy from another member is a migration.
       return wanted ?? owner;
     });
     if (node?.state === 'evacuated' || node?.state === 'evacuating') throw new Fault('forbidden', 'Cluster member is evacuated');
     return node?.id === this.thisMember.id ? undefined : node;
   }
 
-  /** Those that will do; undefined: any, or not known yet. */
+  /** The suitable architectures; undefined: any, or not known yet. */
   private async architectures(caller: Caller, post: InstancesPost, image: SourceImage | undefined): Promise<readonly string[] | undefined> {
     if (post.architecture !== '') return [post.architecture];
     if (isRemote(post.source)) return this.images.architectures(caller, post.source, post.type);
@@ -173,7 +173,7 @@ export class InstancePlacement {
   }
 }
 
-/** That of the project, else that of the server: for images that do not say theirs before they are downloaded. */
+/** The project's default architecture, else the server's. For images whose architecture is unknown before the download. */
 function defaultArchitecture(view: View, project: string): readonly string[] | undefined {
   const key = 'images.default_architecture';
   const name = getProject(view, project).config[key] || readServerConfig(view)[key];

@@ -7,7 +7,7 @@ let slice: DaemonSlice;
 let scriptlet: PlacementScriptlet;
 beforeAll(async () => {
   slice = await DaemonSlice.start();
-  // Two members, of which each says what it is asked for.
+  // Two members that answer the scriptlet's queries.
   const peers = {
     ask: (_node: unknown, { path }: { readonly path: string }) =>
       Promise.resolve(path.startsWith('/1.0/cluster/members?') ? [{ server_name: 'm1' }, { server_name: 'm2' }] : { asked: path }),
@@ -38,24 +38,24 @@ describe('a scriptlet is refused when it is set', () => {
   });
 });
 
-describe('it decides', () => {
-  test('among those that will do', async () => {
+describe('a scriptlet', () => {
+  test('chooses among the suitable members', async () => {
     expect(await choose('set_target("m2")', ['m1', 'm2'])).toBe('m2');
     await expect(choose('set_target("m3")', ['m1', 'm2'])).rejects.toThrow('Invalid member name: m3');
   });
 
-  test('by what members are asked, the best of them first', async () => {
+  test('can query the members, which it gets best first', async () => {
     const asked = 'get_cluster_member_resources(member_name = candidate_members[0].server_name).asked == "/1.0/resources"';
     expect(await choose(`set_target(candidate_members[0].server_name if ${asked} else "")`, ['m1', 'm2'])).toBe('m1');
   });
 
-  test('by what the instance needs', async () => {
+  test('can choose by the resources that the instance needs', async () => {
     const needs = 'needs = get_instance_resources()';
     const expected = '(needs.cpu_cores, needs.memory_size, needs.root_disk_size) == (2, 536870912, 209715200)';
     expect(await choose(`${needs}\n    if ${expected} and request.config["limits.cpu"] == "0-1": set_target("m1")`, ['m1'])).toBe('m1');
   });
 
-  test('or leaves it, or says no', async () => {
+  test('can leave the choice to the daemon, or reject the instance', async () => {
     expect(await choose('log_info("seen: ", request)')).toBeUndefined();
     await expect(choose('return "no"')).rejects.toThrow('Failed instance placement scriptlet: Failed with unexpected return value: "no"');
     await expect(choose('fail("not now")')).rejects.toThrow('line 2: fail: not now');

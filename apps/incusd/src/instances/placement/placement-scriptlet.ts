@@ -20,7 +20,7 @@ export const SCRIPTLET_KEY = 'instances.placement.scriptlet';
 const FUNCTION = 'instance_placement';
 const PARAMETERS = ['request', 'candidate_members'];
 
-/** What a scriptlet may ask for, and where the API has the answer. `%s`: its arguments in this order. */
+/** The functions that a scriptlet may call, with the API path that answers each. `%s`: its arguments, in this order. */
 const QUESTIONS: Readonly<Record<string, { readonly arguments: readonly string[]; readonly path: (args: readonly string[]) => string }>> = {
   get_cluster_member_resources: { arguments: ['member_name'], path: () => '/1.0/resources' },
   get_cluster_member_state: { arguments: ['member_name'], path: ([name = '']) => `/1.0/cluster/members/${encodeURIComponent(name)}/state` },
@@ -32,10 +32,10 @@ const QUESTIONS: Readonly<Record<string, { readonly arguments: readonly string[]
 const OWN_FUNCTIONS = ['log_info', 'log_warn', 'log_error', 'set_target', 'get_instance_resources'];
 const FUNCTIONS = [...OWN_FUNCTIONS, ...Object.keys(QUESTIONS)];
 
-/** Fields of the API's objects that hold maps: everything in them is found by its key. */
+/** Fields of API objects that are maps, so the scriptlet reads them by key. */
 const MAPS = new Set(['config', 'devices', 'expanded_config', 'expanded_devices', 'storage_pools']);
 
-/** What is wrong with a scriptlet. Undefined: nothing. */
+/** The error in a scriptlet; undefined if it is valid. */
 export function placementScriptletError(source: string): string | undefined {
   try {
     Scriptlet.compile(source, FUNCTIONS).requireFunction(FUNCTION, PARAMETERS);
@@ -46,7 +46,7 @@ export function placementScriptletError(source: string): string | undefined {
   }
 }
 
-/** What is to be placed, with what its profiles say. */
+/** The instance to place, with its profiles applied. */
 export interface PlacementRequest {
   readonly reason: 'new' | 'evacuation' | 'relocation';
   readonly project: string;
@@ -56,7 +56,7 @@ export interface PlacementRequest {
   readonly devices: DevicesMap;
 }
 
-/** An operator's own way to place instances (`instances.placement.scriptlet`), where there is one. */
+/** Runs the operator's placement scriptlet (`instances.placement.scriptlet`), if one is set. */
 @Injectable()
 export class PlacementScriptlet {
   constructor(
@@ -71,8 +71,8 @@ export class PlacementScriptlet {
   }
 
   /**
-   * @param candidates Names of members that will do, the best first.
-   * @returns One of them, or undefined when the scriptlet leaves the choice, or there is none. @throws Fault `internal`
+   * @param candidates Names of the suitable members, best first.
+   * @returns One of them; undefined if there is no scriptlet, or it makes no choice. @throws Fault `internal`
    */
   async choose(request: PlacementRequest, candidates: readonly string[]): Promise<string | undefined> {
     if (!this.isSet) return undefined;
@@ -129,7 +129,7 @@ export class PlacementScriptlet {
     return valueOf(question.arguments.length === 3 ? there.length : there);
   }
 
-  /** Also this member is asked as any other. */
+  /** This member is queried through the API like any other. */
   private ask<T>(member: string, path: string): Promise<T> {
     const node = this.store.readNow((view) =>
       member === this.thisMember.name ? findNodeById(view, this.thisMember.id) : listNodes(view).find(({ name }) => name === member),
@@ -144,7 +144,7 @@ const instancesPath = (project: string): string =>
 
 const valueOf = (data: unknown): Value => fromData(data, (path) => path.some((field) => MAPS.has(field)));
 
-/** By position or by name. */
+/** Reads positional and keyword arguments. */
 function argumentsOf({ name, args, named }: HostCall, names: readonly string[]): string[] {
   const unknown = [...named.keys()].find((key) => !names.includes(key));
   if (unknown !== undefined) throw new ScriptError(`${name}: unexpected keyword argument "${unknown}"`);
@@ -152,7 +152,7 @@ function argumentsOf({ name, args, named }: HostCall, names: readonly string[]):
   return names.map((one, index) => textOf(args[index] ?? named.get(one) ?? ''));
 }
 
-/** What limits let the instance use; 0: nothing is said. */
+/** The resources that the instance's limits allow; 0: no limit is set. */
 function resourcesOf({ config, devices }: PlacementRequest): Readonly<Record<string, number>> {
   const root = devicesOfType(devices, 'disk').find(([, disk]) => disk['path'] === '/');
   return {

@@ -15,19 +15,19 @@ import { GROUP_KEY } from '../core/placement-facts.js';
 import { admitBelongings } from '@incus/db/repositories/instance-moves.repository.js';
 import { admit } from '../admission/instance-admission.js';
 
-/** What is to be different about an instance once it has moved; undefined: as it is. */
+/** What a move changes about an instance. Undefined fields stay as they are. */
 export interface Changes {
   readonly name?: string | undefined;
   readonly project?: string | undefined;
   readonly pool?: string | undefined;
-  /** Over what it has. */
+  /** Merged into the instance's own. */
   readonly config?: ConfigMap | undefined;
   readonly devices?: DevicesMap | undefined;
-  /** Instead of what it has. */
+  /** Replaces the instance's profiles. */
   readonly profiles?: readonly string[] | undefined;
-  /** Its snapshots stay behind, and are gone with what stays behind. */
+  /** The snapshots are not moved, and are deleted with the old volume. */
   readonly instanceOnly?: boolean | undefined;
-  /** The cluster group that its member was chosen from, noted with it. */
+  /** The cluster group that the target was chosen from. It is stored with the instance. */
   readonly group?: string | undefined;
 }
 
@@ -36,13 +36,13 @@ export interface Relocation {
   readonly to: InstanceVolume;
   readonly project: ProjectRecord;
   readonly profileProject: string;
-  /** The instance as it will be, but for where. */
+  /** The instance after the move, except for its member. */
   readonly after: InstanceRecord;
-  /** Those that go along, oldest first, as they will be. */
+  /** The snapshots that are moved, oldest first, as they will be afterwards. */
   readonly snapshots: readonly InstanceSnapshotRecord[];
 }
 
-/** Everything about a move, decided and checked on the result. @throws Fault */
+/** Plans a move, and validates the resulting instance. @throws Fault */
 export function planRelocation(
   view: View,
   instance: InstanceRecord,
@@ -105,8 +105,8 @@ export function planRelocation(
 }
 
 /**
- * Own devices with the root disk where it is to be: an own one, unless the profiles bring the same. In another project they
- * may be others than before.
+ * The instance's own devices after the move. It gets its own root disk, unless the profiles provide an equal one. In another project,
+ * profiles of the same name may differ.
  */
 function withRoot(instance: InstanceRecord, devices: DevicesMap, changes: Changes, inherited: DevicesMap): DevicesMap {
   const [name, root] = rootDisk(instance.expandedDevices);
@@ -120,13 +120,13 @@ function withRoot(instance: InstanceRecord, devices: DevicesMap, changes: Change
 const rootOf = (devices: DevicesMap): Readonly<Record<string, string>> | undefined =>
   Object.values(devices).find((device) => device['type'] === 'disk' && device['path'] === '/' && (device['source'] ?? '') === '');
 
-/** What a snapshot has of its own, and the profiles that its instance has. */
+/** A snapshot's own configuration and devices. Its profiles are those of its instance. */
 type SnapshotParts = Pick<InstanceSnapshotRecord, 'config' | 'devices'>;
 type Profiles = Parameters<typeof expand>[1];
 
 /**
- * A snapshot's own devices with a root disk, which it may have had from a profile that its instance has no more.
- * @param root That of its instance.
+ * A snapshot's own devices, with a root disk added if the profile that provided it is no longer applied.
+ * @param root The root disk of its instance.
  */
 export function withRootDisk(snapshot: SnapshotParts, profiles: Profiles, [name, { pool = '' }]: DeviceEntry): DevicesMap {
   if (rootOf(expand(snapshot, profiles).devices) !== undefined) return snapshot.devices;
@@ -135,15 +135,15 @@ export function withRootDisk(snapshot: SnapshotParts, profiles: Profiles, [name,
 }
 
 /**
- * A snapshot's own devices with the root disk in the pool where its copy lies.
- * @param profiles Of the instance that gets the copy.
- * @param root Of that instance.
+ * A snapshot's own devices, with the root disk in the pool of its copy.
+ * @param profiles The profiles of the instance that gets the copy.
+ * @param root The root disk of that instance.
  */
 export function snapshotDevices(snapshot: SnapshotParts, profiles: Profiles, root: DeviceEntry): DevicesMap {
   const devices = withRootDisk(snapshot, profiles, root);
   const pool = root[1]['pool'] ?? '';
   const expanded = Object.entries(expand({ ...snapshot, devices }, profiles).devices);
-  // A snapshot may remember devices that make no sense any more.
+  // A snapshot may have devices that are no longer valid.
   const [name, present] = expanded.find(([, device]) => rootOf({ device }) !== undefined) ?? [];
   if (name === undefined || present?.['pool'] === pool) return devices;
   const own = devices[name];

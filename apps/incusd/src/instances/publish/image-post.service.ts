@@ -49,11 +49,11 @@ export class ImagePostService {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** What is wrong with a source of a known type is the operation's failure, as in Incus; what we lack is the request's. */
+  /** As in Incus, an invalid source of a known type fails the operation. An unsupported source fails the request. */
   create(caller: Caller, post: ImagesPost): Operation {
     const { source } = post;
     if (source === null) throw invalid('Invalid images JSON');
-    // Nobody could follow an operation of a project that is not there.
+    // No client could follow an operation in a project that does not exist.
     this.store.readNow((view) => getProject(view, caller.project));
     if (source.mode === 'push') return this.prepareUpload(caller, post, source);
     return this.operations.begin(caller, {
@@ -64,7 +64,7 @@ export class ImagePostService {
     });
   }
 
-  /** An image is made of an instance where that is. @returns The other member's operation; undefined: it is here. */
+  /** An instance is published on the member that has it. @returns That member's operation; undefined if it is this member. */
   async forward(caller: Caller, post: ImagesPost): Promise<OperationRecord | undefined> {
     const { type = '', name = '', mode = '' } = post.source ?? {};
     if (!OF_INSTANCES.includes(type) || name === '' || mode === 'push' || caller.identity.kind === 'member') return undefined;
@@ -111,7 +111,7 @@ export class ImagePostService {
     await this.finish(caller, post, { image, isNew, profiles: post.profiles ?? ['default'] }, operation);
   }
 
-  /** The address of an image or a disk, or one that tells in headers where the image is and what its hash is. */
+  /** The URL of an image or a disk, or a URL whose response headers give the image's location and hash. */
   private async fetch(
     caller: Caller,
     post: ImagesPost,
@@ -128,7 +128,7 @@ export class ImagePostService {
     await this.finish(caller, post, { image, isNew, profiles: undefined }, operation);
   }
 
-  /** What the request says goes before what the image says. */
+  /** Values in the request override those of the image. */
   private async finish(
     caller: Caller,
     post: ImagesPost,
@@ -162,7 +162,7 @@ export class ImagePostService {
     });
   }
 
-  /** An image of this server: into another project, or changed where it is. */
+  /** Copies an image of this server into another project, or updates it in its own. */
   private async copy(caller: Caller, post: ImagesPost, source: ImagesPostSource, operation: Operation): Promise<void> {
     const wanted = source.fingerprint === '' ? source.alias : source.fingerprint;
     if (wanted === '') throw invalid('must specify one of alias or fingerprint for init from image');
@@ -215,7 +215,7 @@ const wishOf = (post: ImagesPost): Pick<WantedImage, 'public' | 'autoUpdate' | '
   forInstance: false,
 });
 
-/** Public, or of a project that the caller sees: a fingerprint is no secret, what is in the image may be one. */
+/** The image must be public or in a project that the caller can see: a fingerprint is not a secret, but the content may be. */
 function sourceOf(view: View, caller: Caller, prefix: string): ImageRecord {
   const image = findImagesAnywhere(view, prefix).find(
     (candidate) =>

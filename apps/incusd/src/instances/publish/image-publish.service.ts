@@ -38,7 +38,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 /** Makes an image of an instance or a snapshot. */
 @Injectable()
 export class ImagePublishService {
-  /** One at a time: two that compress side by side take longer than one after the other. */
+  /** Images are published one at a time, because two parallel compressions take longer than two in sequence. */
   private readonly turns = new KeyedTurns();
 
   constructor(
@@ -71,7 +71,7 @@ export class ImagePublishService {
       return { ...found, compression: post.compression_algorithm === '' ? configured : post.compression_algorithm };
     });
     checkCompression(compression);
-    // The instance must not start, nor the snapshot go, while their files are read.
+    // While the files are read, the instance must not start and the snapshot must not be deleted.
     await this.runtime.exclusive(instance.id, 'update', () =>
       this.files.inBuildFolder((folder) =>
         this.packExclusively(caller, post, { instance, snapshot: snapshot?.name, compression, folder }, operation, signal),
@@ -84,7 +84,7 @@ export class ImagePublishService {
     post: ImagesPost,
     work: {
       readonly instance: InstanceRecord;
-      /** The snapshot to take; undefined: the instance itself. */
+      /** The snapshot to publish; undefined: the instance itself. */
       readonly snapshot: string | undefined;
       readonly compression: string;
       readonly folder: string;
@@ -131,7 +131,7 @@ export class ImagePublishService {
     );
   }
 
-  /** That of the image the instance came from, with what the request says on top. */
+  /** The metadata of the instance's base image, overridden by the request. */
   private async metadataOf(volumePath: string, instance: InstanceRecord, post: ImagesPost): Promise<ImageMetadata> {
     const inherited = await readMetadata(volumePath);
     return {
@@ -144,7 +144,7 @@ export class ImagePublishService {
   }
 }
 
-/** Undefined for an instance that was made from nothing. */
+/** Undefined for an instance that was created without an image. */
 async function readMetadata(volumePath: string): Promise<ImageMetadata | undefined> {
   const content = await ConfinedTree.use(volumePath, (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
   return content === undefined ? undefined : readDocument('imageMetadata', content);

@@ -8,7 +8,7 @@ import { ImagePostService } from './image-post.service.js';
 import { ImagePostsController } from './image-posts.controller.js';
 import { ImagePublishService } from './image-publish.service.js';
 
-/** `POST /1.0/images`. Above instances, because it publishes them; the rest of the images' API is below. */
+/** `POST /1.0/images`. It depends on instances, because it publishes them; the rest of the image API does not. */
 @Module({
   imports: [OperationsModule, ImagesModule, InstancesModule, StorageModule],
   controllers: [ImagePostsController],

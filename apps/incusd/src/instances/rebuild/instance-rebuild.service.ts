@@ -37,8 +37,8 @@ import { admit, layered } from '../admission/instance-admission.js';
 import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
 
 /**
- * `POST /1.0/instances/{name}/rebuild`: the files of an image, or none, instead of the instance's. They are made beside the
- * others and take their place when they are complete; the former ones are kept until the rows are committed.
+ * `POST /1.0/instances/{name}/rebuild`: replaces the instance's files with those of an image, or with none. The new files are
+ * unpacked into a temporary volume first. The old ones are kept until the rows are committed.
  */
 @Injectable()
 export class InstanceRebuildService {
@@ -57,7 +57,7 @@ export class InstanceRebuildService {
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
-  /** @throws Fault before any operation is made */
+  /** @throws Fault before an operation is created */
   async begin(caller: Caller, instance: InstanceRecord, source: InstanceSource): Promise<Operation> {
     if (source.type !== 'none' && source.type !== 'image') throw invalid(`Unknown source type ${source.type}`);
     const image = source.type === 'none' || isRemote(source) ? undefined : await this.images.find(caller, source);
@@ -89,7 +89,7 @@ export class InstanceRebuildService {
     const kind = image === undefined ? 'Failed rebuilding as an empty instance' : 'Failed rebuilding instance from image';
     try {
       const hasSnapshots = this.store.readNow((view) => listInstanceSnapshotNames(view, instance.project, instance.name)).length > 0;
-      // The contract's rule for containers; here the snapshots would stay.
+      // Incus refuses this for containers, although our drivers could keep the snapshots.
       if (instance.type === 'container' && hasSnapshots) throw new Fault('internal', 'Cannot remove a volume that has snapshots');
       await this.replace(caller, instance, image, operation, signal);
     } catch (error) {
@@ -115,7 +115,7 @@ export class InstanceRebuildService {
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
     if (files !== undefined && instance.type === 'virtual-machine') await requireImageDisks(files, instance.name, after.expandedDevices);
     const config = this.store.readNow((view) => findStorageVolume(view, volume))?.config;
-    // No instance has a dot in its name.
+    // Instance names have no dots, so this name is free.
     const made: InstanceVolume = { ...volume, config, name: `${volume.name}.rebuild`, key: `${volume.key}.rebuild` };
     const note = { kind: 'restore', value: after.config['volatile.uuid.generation'] ?? '' } as const;
     for (const earlier of [instance, made]) await this.interrupted.settleEarlier(earlier);
@@ -146,7 +146,7 @@ export class InstanceRebuildService {
   }
 }
 
-/** A new generation, by which guests notice that they are not who they were. */
+/** The new generation ID tells the guest that its disk was replaced. */
 function rebuiltConfig({ type, config }: InstanceRecord, image: SourceImage | undefined, map: string): ConfigMap {
   // The BIOS that the former image asked for may not boot the new one, which brings its own defaults.
   const isOfFormerImage = (key: string): boolean =>

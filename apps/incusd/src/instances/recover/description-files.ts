@@ -11,7 +11,7 @@ import { DESCRIPTION_FILE } from '../backups/description-keeper.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';
 
 /**
- * Reads `backup.yaml` of a volume or snapshot. Follows no link out of it.
+ * Reads `backup.yaml` of a volume or snapshot. Does not follow symlinks out of it.
  * @returns Undefined for a file that is missing or empty, as after a crash or a power cut.
  * @throws Fault for any other file that cannot be used: the operator may be able to repair it
  */
@@ -40,7 +40,7 @@ async function readBounded(path: string): Promise<Buffer | undefined> {
   }
 }
 
-/** What a snapshot's own files say about it. Never fails: a snapshot that cannot be read is recovered all the same, and is reported. */
+/** Reads the description stored in a snapshot. Never fails: an unreadable snapshot is still recovered, and is reported. */
 export async function inspectSnapshot({ driver, spec }: UsablePool, volume: VolumeRef, name: string): Promise<UnlistedSnapshot> {
   let createdAtMs = Date.now();
   try {

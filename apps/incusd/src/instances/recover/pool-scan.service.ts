@@ -59,11 +59,11 @@ interface Found {
 
 export interface ScannedPool extends UsablePool, Found {
   readonly isKnown: boolean;
-  /** Takes back what looking at an unknown pool took. Safe to repeat. */
+  /** Undoes the mount that the scan of an unknown pool made. Safe to repeat. */
   readonly leave: () => Promise<void>;
 }
 
-/** Looks for volumes on pools, also on those that the database does not know. What lies there is not trusted. */
+/** Scans pools for volumes, including pools that the database does not know. Their content is not trusted. */
 @Injectable()
 export class PoolScan {
   constructor(
@@ -98,7 +98,7 @@ export class PoolScan {
       throw faultFrom(`Failed config validation for unknown pool ${quote(pool.name)}`, error);
     }
     const source = spec.config['source'] ?? '';
-    // Mounting makes folders: in what is not there that would be a new pool.
+    // Mounting creates directories, so a missing source path would become a new pool.
     if (source.startsWith('/') && !(await exists(source)))
       throw new Fault('internal', `Failed mounting pool ${quote(pool.name)}: Source path ${quote(source)} doesn't exist`);
     const wasMounted = (await mountPointsBelow(spec.path)).includes(spec.path);
@@ -106,7 +106,7 @@ export class PoolScan {
     const leave = async (): Promise<void> => {
       if (wasMounted) return;
       await driver.pools.unmount(spec);
-      // A folder that was not there and holds nothing was the place of the mount.
+      // An empty directory that did not exist before was only the mount point.
       if (!wasThere && source !== spec.path)
         await ifPresent(rmdir(spec.path)).catch((error: unknown) =>
           this.log.warn({ err: error, pool: pool.name }, 'could not remove the mount point of a pool'),
@@ -121,7 +121,7 @@ export class PoolScan {
     return { driver, spec, leave };
   }
 
-  /** One that is damaged does not hide the others: the operator learns of all of them at once. */
+  /** A damaged volume does not stop the scan, so that all problems are reported together. */
   private async unknownVolumes(pool: string, usable: UsablePool): Promise<Found> {
     const volumes: (FoundInstance | FoundVolume)[] = [];
     const problems: string[] = [];
@@ -135,7 +135,7 @@ export class PoolScan {
       try {
         const isDisk = ref.type === 'custom' && (await holdsDisk(usable.driver.volumes.path(usable.spec, ref)));
         const owner = ownerOf(ref, isDisk);
-        // What is being made or removed right now is no loss.
+        // A volume that is being created or removed right now is not lost.
         if (owner === undefined || half.has(`${owner.project}/${owner.name}`)) continue;
         const one = await (ref.type === 'custom' ? this.customVolume(pool, usable, ref, owner) : this.instance(pool, usable, ref, owner));
         if (one === undefined) continue;

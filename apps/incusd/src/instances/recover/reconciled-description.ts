@@ -23,7 +23,7 @@ export interface Place {
 
 export interface Reconciled {
   readonly config: ReadConfig;
-  /** Where the file and the pool disagree, and what was made of it: a sentence each, for the operator. */
+  /** One sentence for the operator about each mismatch between the file and the pool, and how it was resolved. */
   readonly assumptions: readonly string[];
   /** The file names this instance and this pool. If not, it may be a copy of another instance's file. */
   readonly isOriginal: boolean;

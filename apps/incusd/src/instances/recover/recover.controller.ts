@@ -7,7 +7,7 @@ import { CallerOf, Json } from '../../http/request.js';
 import { type RecoverPost, RecoverPostSchema } from './recover.schema.js';
 import { RecoverService } from './recover.service.js';
 
-/** What `incus admin recover` talks to. */
+/** The endpoints of `incus admin recover`. */
 @Controller('internal/recover')
 export class RecoverController {
   constructor(@Inject(RecoverService) private readonly recovery: RecoverService) {}

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { configMap, text } from '@incus/api/values/go-json.schema.js';
 
-/** What `incus admin recover` sends: pools to look at. Of those that the database knows only the name counts. */
+/** The pools that `incus admin recover` scans. For a pool that the database knows, only the name is used. */
 export const RecoverPostSchema = z.object({
   pools: z
     .array(z.object({ name: text, driver: text, description: text, config: configMap }))

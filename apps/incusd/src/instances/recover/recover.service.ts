@@ -38,7 +38,7 @@ import type { RecoverPool } from './recover.schema.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
 import { admit, layered } from '../admission/instance-admission.js';
 
-/** Field names are the contract's; empty lists are null there. */
+/** Field names are those of Incus, where empty lists are null. */
 export interface ValidateResult {
   readonly UnknownVolumes: readonly UnknownVolume[] | null;
   readonly DependencyErrors: readonly string[] | null;
@@ -58,7 +58,7 @@ interface UnknownVolume {
 
 type Found = FoundInstance | FoundVolume;
 
-/** `incus admin recover`: makes rows anew for what lies on pools and is not in the database. */
+/** `incus admin recover`: recreates the database rows of volumes that exist only on the pools. */
 @Injectable()
 export class RecoverService {
   constructor(
@@ -84,7 +84,7 @@ export class RecoverService {
 
   /**
    * Writes the rows of everything that can be recovered.
-   * @returns What is missing, as {@link validate}, when something is; undefined when it is done.
+   * @returns The missing dependencies, as {@link validate} does; undefined on success.
    * @throws Fault naming the volumes that were found and then refused. The others are recovered.
    */
   async import(caller: Caller, pools: readonly RecoverPool[]): Promise<ValidateResult | undefined> {
@@ -105,7 +105,7 @@ export class RecoverService {
       await leaveAll(scanned);
       throw error;
     }
-    // They are mounted, whatever was wrong with pools of these names before.
+    // These pools are mounted now, so earlier failures of pools with the same names no longer apply.
     for (const { isKnown, spec } of scanned) if (!isKnown) this.mounts.setAvailable(spec.name);
     const failures = [...refused.values()];
     for (const one of instances) failures.push(...(await this.bringBack(one)));
@@ -196,7 +196,7 @@ export class RecoverService {
       }
     }
     const skipped = scanned.flatMap(({ problems }) => problems);
-    // Clients of Incus show only these errors, and ask until there are none: so only when they block nothing.
+    // Incus clients show only these errors and retry until there are none. So skipped volumes are listed only when that blocks nothing.
     if (volumes.length === 0 && scanned.every(({ isKnown }) => isKnown)) for (const problem of skipped) errors.add(problem);
     const assumptions = scanned.flatMap((pool) => pool.volumes.flatMap(assumptionsOf));
     return {
@@ -235,7 +235,7 @@ export class RecoverService {
     return { pool, found, instance, profiles, spareUuid: randomUUID() };
   }
 
-  /** As an instance on it says it was, because that is more than the operator had to say. */
+  /** Prefers the pool configuration in an instance's `backup.yaml`, which is more complete than the operator's input. */
   private async insertPool(tx: Tx, caller: Caller, { spec, volumes }: ScannedPool): Promise<void> {
     const described = volumes.flatMap((volume) =>
       volume.kind === 'instance' && volume.config.pool !== undefined ? [volume.config.pool] : [],
@@ -247,7 +247,7 @@ export class RecoverService {
   }
 
   /**
-   * Its configuration is lost, so it gets that of a new one. A block volume that several instances had must have been shared.
+   * The volume's configuration is lost, so it gets the defaults. A block volume that several instances had must have been shared.
    * @param attached The custom volumes of each recovered instance.
    */
   private async insertVolume(tx: Tx, caller: Caller, pool: ScannedPool, found: FoundVolume, attached: readonly string[]): Promise<void> {
@@ -263,7 +263,7 @@ export class RecoverService {
     tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
   }
 
-  /** Links, limits, and that it runs when it runs. @returns What failed; the rows stay. */
+  /** Restores symlinks and quotas, and finds the guest if it still runs. @returns The failures; the rows stay. */
   private async bringBack({ found }: Recovered): Promise<Fault[]> {
     const instance: InstanceRecord = this.store.readNow((view) => getInstance(view, found.project, found.name));
     try {
@@ -309,7 +309,7 @@ async function leaveAll(scanned: readonly ScannedPool[]): Promise<void> {
 }
 
 /**
- * What the database must have before a volume can have its rows, in the contract's words.
+ * The objects that must exist before a volume can be recovered, worded as in Incus.
  * @param onPools The custom volumes that are recovered with it.
  */
 function missingFor(view: View, volume: Found, onPools: ReadonlySet<string>): string[] {

@@ -25,7 +25,7 @@ const done = async (method: 'POST' | 'DELETE' | 'PUT' | 'PATCH', path: string, b
 const sql = async (query: string): Promise<void> => {
   await slice.ok('POST', '/internal/sql', { database: 'global', query: `PRAGMA foreign_keys=ON; ${query}` });
 };
-/** As after the loss of a database: everything lies where it lay. */
+/** Simulates the loss of the database: the rows are gone, the volumes stay. */
 const lose = async (...tables: string[]): Promise<void> => {
   await slice.get(DescriptionKeeper).settled();
   for (const table of tables) await sql(`DELETE FROM ${table}`);
@@ -50,7 +50,7 @@ beforeEach(async () => {
   expect(await done('POST', '/1.0/instances/c/snapshots', { name: 's0', expires_at: '2100-01-01T00:00:00Z' })).toBe('');
 });
 
-describe('the description in a volume', () => {
+describe('backup.yaml', () => {
   test('follows every change of its instance', async () => {
     expect(await described()).toMatchObject({
       container: { name: 'c', description: 'said', config: { 'user.a': 'b' }, status: 'Stopped' },
@@ -69,7 +69,7 @@ describe('the description in a volume', () => {
     expect(readdirSync(place('containers', 'c')).filter((name) => name.startsWith('backup.yaml'))).toEqual(['backup.yaml']);
   });
 
-  test('is caught up with by the next start, and made where it is missing', async () => {
+  test('is updated by the next daemon, and created if it is missing', async () => {
     await slice.get(DescriptionKeeper).settled();
     await slice.stop();
     unlinkSync(place('containers', 'c', 'backup.yaml'));
@@ -86,7 +86,7 @@ describe('the description in a volume', () => {
     expect(text).toContain('user.a: last');
   });
 
-  test('goes on when the disk has no room to note that it was written', async () => {
+  test('is still written when the disk has no room to record the revision', async () => {
     const note = jest.spyOn(slice.local, 'setDescribedRevision').mockImplementationOnce(() => {
       throw new Error('database or disk is full');
     });
@@ -98,7 +98,7 @@ describe('the description in a volume', () => {
     note.mockRestore();
   });
 
-  test('must be possible before a start', async () => {
+  test('must be consistent, or the instance does not start', async () => {
     await sql('DELETE FROM storage_volumes_snapshots');
     expect(await done('PUT', '/1.0/instances/c/state', { action: 'start' })).toContain("record count doesn't match");
     slice.local.connection.run("DELETE FROM patches WHERE name = 'storage_missing_snapshot_records'");
@@ -192,7 +192,7 @@ describe('recovery after a crash', () => {
 });
 
 describe('recovery', () => {
-  test('finds nothing where nothing is lost', async () => {
+  test('finds nothing when no rows are lost', async () => {
     expect(await validate()).toEqual({ UnknownVolumes: null, DependencyErrors: null });
     expect(await recover()).toEqual({});
   });
@@ -220,7 +220,7 @@ describe('recovery', () => {
     expect(await validate()).toEqual({ UnknownVolumes: null, DependencyErrors: null });
   });
 
-  test('finds what runs again', async () => {
+  test('finds running instances again', async () => {
     expect(await done('PUT', '/1.0/instances/c/state', { action: 'start' })).toBe('');
     await lose('instances', 'storage_volumes');
     await recover();
@@ -229,7 +229,7 @@ describe('recovery', () => {
     expect(((await slice.ok('GET', '/1.0/instances/c')) as Instance).status).toBe('Stopped');
   });
 
-  test('brings an unknown pool back as an instance on it says it was', async () => {
+  test('recreates an unknown pool from the backup.yaml of one of its instances', async () => {
     await lose('instances', 'storage_pools');
     const unknown = { pools: [{ name: 'pool', driver: 'dir', config: { source: place() } }] };
     expect((await validate(unknown)).UnknownVolumes).toHaveLength(1);
@@ -239,7 +239,7 @@ describe('recovery', () => {
     await slice.ok('GET', '/1.0/instances/c/snapshots/s0');
   });
 
-  test('says what is missing, and does nothing before it is there', async () => {
+  test('lists missing dependencies, and changes nothing until they exist', async () => {
     await slice.ok('POST', '/1.0/profiles', { name: 'gone' });
     await slice.ok('PATCH', '/1.0/instances/c', { profiles: ['default', 'gone'] });
     mkdirSync(place('custom', 'missing_v'));
@@ -282,7 +282,7 @@ describe('recovery', () => {
     await recover();
   });
 
-  test('follows no link out of a volume', async () => {
+  test('does not follow symlinks out of a volume', async () => {
     const path = place('containers', 'c', 'backup.yaml');
     await slice.get(DescriptionKeeper).settled();
     const text = readFileSync(path, 'utf8');
@@ -322,7 +322,7 @@ describe('recovery', () => {
     [{ name: 'new', driver: 'dir', config: { source: '/nowhere' } }, "doesn't exist"],
     [{ name: 'new', driver: 'odd', config: { source: '/' } }, ''],
     [{ name: '../x', driver: 'dir', config: { source: '/tmp' } }, ''],
-  ])('of a pool that is none is refused: %j', async (pool, error) => {
+  ])('of an invalid pool is refused: %j', async (pool, error) => {
     const answer = await slice.ask('POST', '/internal/recover/validate', { pools: [pool] });
     expect([answer.status >= 400, answer.error]).toEqual([true, expect.stringContaining(error)]);
     expect(existsSync(join(slice.dir, 'storage-pools', 'new'))).toBe(false);

@@ -13,7 +13,7 @@ import { eventOf } from '../core/instance-events.js';
 import { adoptedConfig, withOwnIdentity } from '../core/own-identity.js';
 import type { FoundInstance, ScannedPool } from './pool-scan.service.js';
 
-/** An instance as it will be in the database again. */
+/** A recovered instance, as it will be stored. */
 export interface Recovered {
   readonly pool: ScannedPool;
   readonly found: FoundInstance;

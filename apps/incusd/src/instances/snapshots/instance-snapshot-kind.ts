@@ -25,7 +25,7 @@ import { RunningCopies } from './running-copies.js';
 import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 
-/** What only snapshots of instances have. */
+/** The parts of a snapshot that are specific to instances. */
 @Injectable()
 export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
   readonly texts = { take: 'Snapshotting instance', expire: 'Cleaning up expired instance snapshots' };
@@ -81,7 +81,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     }
     this.memory.keeper(instance, 'stateful snapshots of containers');
     if (!this.runtime.isRunning(instance.id))
-      throw new Fault('invalid', 'The instance does not run: it has no memory to keep. Take a snapshot that is not stateful');
+      throw new Fault('invalid', 'The instance does not run. Start it, or take a stateless snapshot');
   }
 
   nameTaken(instance: InstanceRecord, name: string, change: 'take' | 'rename'): Fault {

@@ -85,7 +85,7 @@ export class InstanceSnapshotsController {
     return accepted(this.snapshots.remove(caller, await this.snapshots.find(caller, instance, name)));
   }
 
-  /** Only the expiry can be changed, so PUT and PATCH are one. */
+  /** Only the expiry can be changed, so PUT and PATCH do the same. */
   private async update(
     caller: Caller,
     request: FastifyRequest,

@@ -29,7 +29,7 @@ export interface FoundSnapshot {
   readonly snapshot: InstanceSnapshotRecord;
 }
 
-/** Snapshots of instances, as requests name them. */
+/** The API's operations on instance snapshots. */
 @Injectable()
 export class InstanceSnapshotsService {
   constructor(
@@ -41,7 +41,7 @@ export class InstanceSnapshotsService {
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
   ) {}
 
-  /** Of an instance that does not exist: none, as the contract has it. */
+  /** As in Incus, the list is empty for an instance that does not exist. */
   async urls(caller: Caller, instanceName: string): Promise<string[]> {
     const names = await this.store.read((view) => listInstanceSnapshotNames(view, caller.project, instanceName));
     return names.map((name) => link(caller.project, 'instances', instanceName, 'snapshots', name));
@@ -97,7 +97,7 @@ export class InstanceSnapshotsService {
     });
   }
 
-  /** @param expiry Undefined: it stays as it is, and the contract wants that to succeed. */
+  /** @param expiry Undefined: nothing changes, and the request succeeds as in Incus. */
   update(caller: Caller, { instance, snapshot }: FoundSnapshot, expiry: { readonly expiresAt: string | undefined } | undefined): Operation {
     return this.operations.begin(caller, {
       ...shown(instance, snapshot.name),

@@ -40,7 +40,7 @@ beforeEach(async () => {
 });
 
 describe('a snapshot', () => {
-  test('holds files, configuration and devices of its moment', async () => {
+  test('holds the files, configuration and devices at the time it was taken', async () => {
     write('then');
     await slice.ok('PATCH', C1, { config: { 'user.a': 'then' }, devices: { none: { type: 'none' } } });
     await take();
@@ -75,7 +75,7 @@ describe('a snapshot', () => {
     expect(full?.snapshots?.map(({ name }) => name)).toEqual(['z', 'a']);
   });
 
-  test('gets a name by the pattern; two at once get two', async () => {
+  test('is named by snapshots.pattern, and concurrent snapshots get different names', async () => {
     const both = await Promise.all([slice.ask('POST', `${C1}/snapshots`, {}), slice.ask('POST', `${C1}/snapshots`, {})]);
     for (const answer of both) expect(await slice.outcome(answer)).toBe('');
     await slice.ok('PATCH', C1, { config: { 'snapshots.pattern': 'p-%d' } });
@@ -83,7 +83,7 @@ describe('a snapshot', () => {
     expect((await names()).sort()).toEqual(['p-0', 'snap0', 'snap1']);
   });
 
-  test('expires as asked, else as the instance says, else never', async () => {
+  test('expires as requested, else by snapshots.expiry, else never', async () => {
     await take({ expires_at: '2099-01-02T03:04:05.5+01:00' });
     await slice.ok('PATCH', C1, { config: { 'snapshots.expiry': '2d' } });
     await take();
@@ -105,7 +105,7 @@ describe('a snapshot', () => {
     expect(await names()).toEqual([]);
   });
 
-  test('is refused when its name is taken, stateful ones always', async () => {
+  test('is refused if its name is taken, or if it is stateful for a container', async () => {
     await take({ name: 'x' });
     const outcome = async (post: object): Promise<string> => slice.outcome(await slice.ask('POST', `${C1}/snapshots`, post));
     expect(await outcome({ name: 'x' })).toBe('Snapshot "c1/x" already exists');
@@ -118,7 +118,7 @@ describe('a snapshot', () => {
     );
   });
 
-  test('of a running instance is taken while it is frozen, which ends even if the copy fails', async () => {
+  test('freezes a running instance, and resumes it even if the copy fails', async () => {
     await setState('start');
     await take();
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
@@ -128,7 +128,7 @@ describe('a snapshot', () => {
     expect([existsSync(copyOf('snap1')), slice.local.volumeIntents()]).toEqual([false, []]);
   });
 
-  test('leaves a directory that nobody knows alone', async () => {
+  test('does not overwrite an unknown directory', async () => {
     mkdirSync(copyOf('old'), { recursive: true });
     expect(await slice.outcome(await slice.ask('POST', `${C1}/snapshots`, { name: 'old' }))).toBe('Snapshot "c1/old" already exists');
     expect([existsSync(copyOf('old')), slice.local.volumeIntents()]).toEqual([true, []]);
@@ -163,7 +163,7 @@ describe('changing a snapshot', () => {
     expect((await slice.ask('POST', `${C1}/snapshots/c`, { name: '' })).error).toBe('A new name for the instance must be provided');
   });
 
-  test('the expiry can be set and taken away, guarded by the ETag', async () => {
+  test('the expiry can be set and removed, guarded by the ETag', async () => {
     await take();
     const url = `${C1}/snapshots/snap0`;
     const { headers } = await slice.ask('GET', url);
@@ -171,7 +171,7 @@ describe('changing a snapshot', () => {
     await done(slice.ask('PUT', url, { expires_at: '2099-01-02T03:04:05Z' }, { 'if-match': headers.etag ?? '' }));
     expect((await slice.ask('PUT', url, { expires_at: '2098-01-02T03:04:05Z' }, { 'if-match': headers.etag ?? '' })).status).toBe(412);
     expect((await slice.ask('GET', url)).headers.etag).toBe('"f3c1e3df86e672b4c35511f1f15fe228fbdd7389522058d9d4e1aa88f6bb5507"');
-    // The contract lets these succeed without effect.
+    // As in Incus, these succeed without effect.
     await done(slice.ask('PUT', url, {}));
     await done(slice.ask('PUT', url, { expires_at: null }));
     expect((await snapshot('snap0')).expires_at).toBe('2099-01-02T03:04:05Z');
@@ -179,7 +179,7 @@ describe('changing a snapshot', () => {
     expect((await snapshot('snap0')).expires_at).toBe('0001-01-01T00:00:00Z');
   });
 
-  test('deleting the last one removes folder and link', async () => {
+  test('deleting the last one removes the directory and the symlink', async () => {
     await take();
     await take();
     await done(slice.ask('DELETE', `${C1}/snapshots/snap0`));
@@ -190,7 +190,7 @@ describe('changing a snapshot', () => {
     expect(slice.local.volumeIntents()).toEqual([]);
   });
 
-  test('snapshots go where their instance goes, and with it', async () => {
+  test('snapshots are renamed and deleted with their instance', async () => {
     await take();
     await take();
     await done(slice.ask('POST', C1, { name: 'c2' }));
@@ -227,7 +227,7 @@ describe('restoring', () => {
     expect(after.config['volatile.uuid.generation']).not.toBe(before.config['volatile.uuid.generation']);
   });
 
-  test('brings back files, configuration, devices and description, and tells generations apart', async () => {
+  test('brings back files, configuration, devices and description, with a new generation ID', async () => {
     write('then');
     await slice.ok('PATCH', C1, { config: { 'user.a': 'then' }, description: 'then' });
     await take();
@@ -246,7 +246,7 @@ describe('restoring', () => {
     expect(slice.local.volumeIntents()).toEqual([]);
   });
 
-  test('stops and starts what runs', async () => {
+  test('stops and starts a running instance', async () => {
     write('then');
     await take();
     write('now');
@@ -256,7 +256,7 @@ describe('restoring', () => {
     expect([read(), after.status, after.config['volatile.last_state.power']]).toEqual(['then', 'Running', 'RUNNING']);
   });
 
-  test('does not believe a snapshot about what runs now', async () => {
+  test('ignores the power state stored in the snapshot', async () => {
     await setState('start');
     await take();
     await setState('stop');
@@ -264,7 +264,7 @@ describe('restoring', () => {
     expect(((await slice.ok('GET', C1)) as Instance).config['volatile.last_state.power']).toBe('STOPPED');
   });
 
-  test('that fails changes nothing, and what ran runs', async () => {
+  test('that fails changes nothing, and starts a running instance again', async () => {
     write('then');
     await take();
     write('now');
@@ -275,7 +275,7 @@ describe('restoring', () => {
     expect(slice.local.volumeIntents()).toEqual([]);
   });
 
-  test('has its refusals', async () => {
+  test('is refused for invalid requests', async () => {
     await take();
     expect(await slice.outcome(await slice.ask('PUT', C1, { restore: 'nope' }))).toBe('Snapshot c1/nope does not exist');
     expect(await slice.outcome(await slice.ask('PUT', C1, { restore: 'c2/snap0' }))).toBe('Snapshot c2/snap0 does not exist');
@@ -311,7 +311,7 @@ test('a start takes a snapshot when the schedule says so', async () => {
   expect(await names()).toEqual(['snap0', 'snap1']);
 });
 
-/** What a crash leaves is made by hand; the next start of the daemon must make it whole. */
+/** Each test builds the leftovers of a crash by hand. The next daemon must repair them. */
 describe('after a crash', () => {
   const note = { pool: 'pool', project: 'default', name: 'c1', type: 'container' };
   const restart = async (): Promise<void> => {
@@ -320,7 +320,7 @@ describe('after a crash', () => {
     expect(slice.local.volumeIntents()).toEqual([]);
   };
 
-  test('a copy without rows goes, one with rows stays', async () => {
+  test('a snapshot directory without rows is removed, and one with rows is kept', async () => {
     await take({ name: 'kept' });
     mkdirSync(copyOf('half'), { recursive: true });
     slice.local.noteVolumeIntent(note, { snapshot: 'half' });
@@ -337,7 +337,7 @@ describe('after a crash', () => {
     expect([await names(), existsSync(copyOf('.')), existsSync(link())]).toEqual([[], false, false]);
   });
 
-  test('a renamed snapshot is called what its row says', async () => {
+  test('a renamed snapshot gets the name in its row', async () => {
     await take({ name: 'a' });
     slice.local.noteVolumeIntent(note, { kind: 'rename', snapshot: 'a', value: 'b' });
     renameSync(copyOf('a'), copyOf('b'));
@@ -345,7 +345,7 @@ describe('after a crash', () => {
     expect([await names(), existsSync(copyOf('a')), existsSync(copyOf('b'))]).toEqual([['a'], true, false]);
   });
 
-  test('a renamed instance is where its row is, snapshots and links with it', async () => {
+  test('a renamed instance gets the name in its row, with its snapshots and symlinks', async () => {
     write('mine');
     await take();
     slice.local.noteVolumeIntent(note, { kind: 'rename', value: 'c2' });
@@ -364,7 +364,7 @@ describe('after a crash', () => {
     await done(slice.ask('DELETE', '/1.0/instances/c2'));
   });
 
-  test('a restore without its rows is taken back, one with them is kept', async () => {
+  test('an uncommitted restore is undone, and a committed one is kept', async () => {
     write('now');
     await take();
     const former = `${volume()}.former`;

@@ -8,7 +8,7 @@ import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** Keeps an instance still while its files are copied. */
+/** Freezes an instance while its files are copied. */
 @Injectable()
 export class RunningCopies {
   constructor(
@@ -19,8 +19,8 @@ export class RunningCopies {
   ) {}
 
   /**
-   * Runs `copy` with the instance's processes frozen; at once when it does not run or is frozen already. Must be called
-   * inside the instance's turn. A note makes the next start thaw what a crash left frozen.
+   * Runs `copy` with the guest frozen, unless it is stopped or already frozen. Must be called inside the instance's turn. After a
+   * crash, an intent note makes the next daemon resume the guest.
    */
   async still<T>(caller: Caller | undefined, instance: InstanceRecord, copy: () => Promise<T>): Promise<T> {
     if (!this.runtime.isRunning(instance.id) || this.runtime.isFrozen(instance.id)) return copy();
@@ -34,7 +34,7 @@ export class RunningCopies {
       this.events.lifecycle(eventOf(caller, 'instance-paused', instance));
       return await copy();
     } finally {
-      // It may have been ended from outside meanwhile, or have refused to be frozen.
+      // The guest may have been killed during the copy, or the freeze may have failed.
       if (this.runtime.isRunning(instance.id) && this.runtime.isFrozen(instance.id)) {
         await driver.unfreeze(spec);
         this.runtime.setFrozen(instance.id, false);

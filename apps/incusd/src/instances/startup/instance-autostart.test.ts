@@ -11,7 +11,7 @@ const instance = (name: string, priority?: number, delay?: number): InstanceReco
     },
   }) as unknown as InstanceRecord;
 
-test('instances start side by side unless a priority or a delay is between them', () => {
+test('instances start in parallel unless a priority or a delay separates them', () => {
   const given = [
     instance('c'),
     instance('a'),

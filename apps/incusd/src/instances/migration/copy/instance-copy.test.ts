@@ -32,7 +32,7 @@ const copy = (name: string, source: object, more: object = {}, query = ''): Prom
 const instance = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}`);
 const file = (key: string): string => readFileSync(join(slice.dir, 'containers', key, 'rootfs/file'), 'utf8');
 
-test('a copy has files, configuration, devices and snapshots, and is somebody else', async () => {
+test('a copy has the files, configuration, devices and snapshots of its source, and its own identity', async () => {
   await done(copy('full', {}));
   const [source, made] = [await instance('c1'), await instance('full')];
   expect(made.config).toMatchObject({ 'user.a': '2', 'user.b': '1', 'volatile.apply_template': 'copy' });
@@ -50,7 +50,7 @@ test('a copy has files, configuration, devices and snapshots, and is somebody el
   ]);
 });
 
-test('a copy of a snapshot is what the snapshot was', async () => {
+test('a copy of a snapshot has the files and configuration of that snapshot', async () => {
   const answer = await copy('old', { source: 'c1/s' });
   expect((answer.metadata as { resources: unknown }).resources).toEqual({
     instances: ['/1.0/instances/old', '/1.0/instances/c1%2Fs'],
@@ -60,7 +60,7 @@ test('a copy of a snapshot is what the snapshot was', async () => {
   expect(await slice.ok('GET', '/1.0/instances/old/snapshots')).toEqual([]);
 });
 
-test('what the request says goes before what the source has', async () => {
+test('values in the request override those of the source', async () => {
   const devices = { root: { type: 'disk', path: '/', pool: 'other' } };
   await done(copy('mine', {}, { config: { 'user.b': 'x' }, devices, description: 'd', profiles: [], ephemeral: true, start: true }));
   expect(await instance('mine')).toMatchObject({
@@ -80,7 +80,7 @@ test('what the request says goes before what the source has', async () => {
   expect(existsSync(join(slice.dir, 'storage-pools/other/containers-snapshots/mine/s'))).toBe(true);
 });
 
-test('snapshots can stay behind, names can be left to the server, projects can differ', async () => {
+test('a copy can omit snapshots, get a random name, and go to another project', async () => {
   await done(copy('alone', { instance_only: true }));
   expect(await slice.ok('GET', '/1.0/instances/alone/snapshots')).toEqual([]);
   const before = (await slice.ok('GET', '/1.0/instances')) as string[];
@@ -115,7 +115,7 @@ test.each([
   expect(existsSync(join(slice.dir, 'containers', 'x'))).toBe(false);
 });
 
-test('a copy that fails half way leaves nothing', async () => {
+test('a copy that fails halfway leaves nothing behind', async () => {
   slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
   expect(await slice.outcome(await copy('broken', {}))).toBe('disk full');
   expect(
@@ -136,7 +136,7 @@ test('snapshots that had their root disk from a profile have one in a copy witho
   expect([file('bare'), (await instance('bare')).devices['root']]).toEqual(['then', root]);
 });
 
-test('a snapshot of a time with a root disk from a profile can be restored without that profile', async () => {
+test('a snapshot whose root disk came from a profile can be restored without that profile', async () => {
   await done(slice.ask('POST', '/1.0/instances', { name: 'bared', source: { type: 'none' } }));
   await done(slice.ask('POST', '/1.0/instances/bared/snapshots', { name: 's' }));
   const root = { type: 'disk', path: '/', pool: 'pool' };

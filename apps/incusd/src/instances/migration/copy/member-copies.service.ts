@@ -28,7 +28,7 @@ export class MemberCopies {
     @ServerCertificate private readonly certificate: ServerCertificate,
   ) {}
 
-  /** @returns Undefined if the source is on this member. @throws Fault before any operation is made */
+  /** @returns Undefined if the source is on this member. @throws Fault before an operation is created */
   async begin(caller: Caller, post: InstancesPost): Promise<Operation | undefined> {
     const source = sourceNameOf(caller, post);
     if (!this.thisMember.isClustered || source.name === '') return undefined;

@@ -12,24 +12,24 @@ interface Meeting {
 }
 
 /**
- * Memory and disks of instances that move while they run come over connections of their own, beside the one on which both members
- * talk about the move. Each names the move by its token.
+ * In a live migration between members, memory and disks use separate connections beside the control connection. Each connection
+ * identifies its migration by the token.
  */
 @Injectable()
 export class LiveConnections {
   private readonly meetings = new Map<string, Meeting>();
 
-  /** Takes the connections of one move from now on. @param signal Ends them when the source is gone. */
+  /** Accepts the connections of one migration from now on. @param signal Closes them when the source is gone. */
   expect(token: string, signal: AbortSignal): { readonly accept: LiveConnect; readonly end: () => void } {
     const arrived = new Map<string, LiveConnection>();
     const awaited = new Map<string, (connection: LiveConnection) => void>();
     let fail = (_reason: Error): void => undefined;
     const over = new Promise<never>((_resolve, reject) => (fail = reject));
-    // Reported to those who wait for a connection; there may be none.
+    // The error reaches callers that wait for a connection; there may be none.
     over.catch(() => undefined);
     const end = (): void => {
       this.meetings.delete(token);
-      fail(new Fault('internal', 'The move is over'));
+      fail(new Fault('internal', 'The live migration has ended'));
       for (const connection of arrived.values()) connection.destroy();
     };
     this.meetings.set(token, { arrived, awaited, over, end });
@@ -43,9 +43,9 @@ export class LiveConnections {
     return { accept, end };
   }
 
-  /** @throws Fault `not-found` for a move that nobody expects */
+  /** @throws Fault `not-found` for an unknown token */
   check(token: string): void {
-    if (!this.meetings.has(token)) throw notFound('No such move');
+    if (!this.meetings.has(token)) throw notFound('Unknown live migration token');
   }
 
   take(token: string, name: string, socket: WebSocket): void {
@@ -57,10 +57,10 @@ export class LiveConnections {
   }
 }
 
-/** A websocket that carries nothing but bytes. It may have been paused. */
+/** Wraps a websocket as a byte stream. The websocket may be paused. */
 export function liveStream(socket: WebSocket): LiveConnection {
   const stream = createWebSocketStream(socket);
-  // Whoever uses it sees it close.
+  // Users of the stream see the error as a close.
   stream.on('error', () => stream.destroy());
   // The other end answers a ping once it has read everything before it.
   const untilTaken = (): Promise<void> =>

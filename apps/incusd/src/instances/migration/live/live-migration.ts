@@ -1,6 +1,6 @@
 import { type Fault, notImplemented } from '@incus/base/fault.js';
 
-/** The command line asks for it of every instance that runs, unless it is told otherwise. */
+/** The client requests live migration for every running instance, unless it gets `--stateless`. */
 export const liveMigration = (): Fault =>
   notImplemented(
     'live migration of containers (CRIU). Use --stateless: the instance is stopped, and its processes start again at the target',

@@ -26,15 +26,15 @@ import { StoreOf } from '../../../store.port.js';
 import { liveStream } from './live-connections.js';
 import { liveMigration } from './live-migration.js';
 
-/** An instance that has come while it ran, and waits for the word that it is this member's. */
+/** A VM that has arrived by live migration. It is paused until the move is committed. */
 export interface LiveArrival {
-  /** What is different about it here, for the transaction that moves it. */
+  /** The keys that differ on this member, for the transaction that commits the move. */
   readonly changes: ConfigMap;
-  /** It runs from now on. */
+  /** Resumes the VM. */
   begin(): Promise<void>;
 }
 
-/** What is special about moves of instances that run: both ends of it. The rest is as for those that are stopped. */
+/** The steps that live migration adds to a move, at the source and at the target. */
 @Injectable()
 export class LiveMoves {
   constructor(
@@ -46,10 +46,10 @@ export class LiveMoves {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @param isHere It stays on this member. @throws Fault with what is in the way of moving the instance while it runs */
+  /** @param isHere The instance stays on this member. @throws Fault that names what blocks a live migration */
   check(instance: InstanceRecord, { isHere }: { readonly isHere: boolean }): void {
     this.driverOf(instance);
-    if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot move while it runs: resume it first');
+    if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot be live-migrated: resume it first');
     if (isHere) return;
     requireMovable(instance, (pool) => this.volumes.isShared({ pool }));
   }
@@ -60,7 +60,7 @@ export class LiveMoves {
     requireMovable(instance, () => false);
   }
 
-  /** Sends memory and, unless the target sees it, the root disk. Resolves when the instance stands still at both ends. */
+  /** Sends the memory and, unless the target sees it, the root disk. Resolves when the VM is paused at both ends. */
   send(
     instance: InstanceRecord,
     { target, token, isShared }: { readonly target: NodeRecord; readonly token: string; readonly isShared: boolean },
@@ -93,7 +93,7 @@ export class LiveMoves {
     try {
       const disks = isShared ? [] : [rootDisk(instance.expandedDevices)[0]];
       await driver.sendLive(spec, connect, { disks, signal, onProgress });
-      // What is on its way arrives before the end.
+      // end() still delivers the buffered data.
       for (const stream of open) stream.end();
     } catch (error) {
       lose();
@@ -119,7 +119,7 @@ export class LiveMoves {
     return spec;
   }
 
-  /** The other end. The volume is here, and the connections are expected. */
+  /** At the target, after the volume has arrived and the connections are expected. */
   async receive(instance: InstanceRecord, volume: InstanceVolume, accept: LiveConnect, signal: AbortSignal): Promise<LiveArrival> {
     const { leaseEpoch } = this.runtime;
     const here = this.asHere(instance, volume);
@@ -147,7 +147,7 @@ export class LiveMoves {
     await driver.receiveLive(spec, accept, signal);
     return async () => {
       const handle = await driver.resumeLocally(spec);
-      if (handle === undefined) throw new Fault('internal', 'The instance ended as it arrived');
+      if (handle === undefined) throw new Fault('internal', 'The VM stopped on the target before it could resume');
       return handle;
     };
   }
@@ -158,7 +158,7 @@ export class LiveMoves {
     if (this.runtime.isRunning(instance.id)) this.runtime.stopped(instance.id);
   }
 
-  /** Resolves when the rows that this member has say that the instance is here, which may be before the source says so. */
+  /** Resolves when the local replica has the instance on this member, which may be before the source reports the commit. */
   untilHere({ id }: Pick<InstanceRecord, 'id'>): { readonly isHere: Promise<void>; readonly stop: () => void } {
     let stop = (): void => undefined;
     const isHere = new Promise<void>((resolve) => {
@@ -170,7 +170,7 @@ export class LiveMoves {
     return { isHere, stop };
   }
 
-  /** With the pool that it is in here, and names and numbers that nobody else on this host has. */
+  /** The instance with its pool on this member, and with interface names and a vsock ID that are free on this host. */
   private asHere(instance: InstanceRecord, { pool }: InstanceVolume): InstanceRecord {
     const [name, root] = rootDisk(instance.expandedDevices);
     const moved = { ...instance, nodeId: this.thisMember.id, expandedDevices: { ...instance.expandedDevices, [name]: { ...root, pool } } };
@@ -180,7 +180,7 @@ export class LiveMoves {
     return withConfig(here, names);
   }
 
-  /** @throws Fault `invalid` when something of it cannot go along */
+  /** @throws Fault `invalid` if a device or setting blocks live migration */
   async movableSpec(instance: InstanceRecord): Promise<InstanceSpec> {
     const spec = await runningSpec(this.runtime, this.specs, instance);
     refuseObstacle(this.driverOf(instance), spec);
@@ -196,7 +196,7 @@ export class LiveMoves {
 
 function refuseObstacle(driver: LiveMoving, spec: InstanceSpec): void {
   const obstacle = driver.liveObstacle(spec);
-  if (obstacle !== undefined) throw invalid(`The instance cannot move while it runs: ${obstacle}`);
+  if (obstacle !== undefined) throw invalid(`Live migration is not possible: ${obstacle}`);
 }
 
 /** @param isShared Whether both ends see a pool. @throws Fault `invalid` for settings that block live migration */
@@ -209,6 +209,6 @@ export function requireMovable(
   for (const [name, { source = '', pool = '' }] of attachedDisks(expandedDevices)) {
     const isMade = source === 'agent:config' || source === 'cloud-init:config';
     if (!isMade && (pool === '' || !isShared(pool)))
-      throw invalid(`The instance cannot move while it runs: device "${name}" is on this member only`);
+      throw invalid(`Live migration is not possible: device "${name}" is on this member only`);
   }
 }

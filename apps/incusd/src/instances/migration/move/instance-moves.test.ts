@@ -25,8 +25,8 @@ const move = (body: object): Promise<Answer> => slice.ask('POST', '/1.0/instance
 const show = (name: string, project = 'default'): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}?project=${project}`);
 const volumes = (): string[] => ['one', 'two'].flatMap((pool) => readdirSync(join(slice.dir, 'storage-pools', pool, 'containers')));
 
-describe('an instance moves', () => {
-  test('to another pool with everything, and is still itself', async () => {
+describe('a move', () => {
+  test('to another pool keeps the files, snapshots and identity of the instance', async () => {
     const before = await show('c1');
     await done(slice.ask('POST', '/1.0/instances/c1/backups', { name: 'b0', compression_algorithm: 'none' }));
     await done(move({ pool: 'two' }));
@@ -42,13 +42,13 @@ describe('an instance moves', () => {
     const snapshot: { devices: Record<string, Record<string, string>> } = await slice.ok('GET', '/1.0/instances/c1/snapshots/s0');
     expect(snapshot.devices['root']).toMatchObject({ pool: 'two' });
     expect(slice.local.volumeIntents()).toEqual([]);
-    // As usable as before.
+    // The instance still works.
     await done(slice.ask('PUT', '/1.0/instances/c1', { restore: 's0' }));
     await done(slice.ask('DELETE', '/1.0/instances/c1'));
     expect(volumes()).toEqual([]);
   });
 
-  test('to another project and name, with other profiles and without its snapshots', async () => {
+  test('can change the project, name and profiles, and drop the snapshots', async () => {
     await slice.ok('POST', '/1.0/profiles?project=other', { name: 'p', devices: { root: { type: 'disk', path: '/', pool: 'two' } } });
     const body = { project: 'other', name: 'c2', Profiles: ['p'], Config: { 'user.a': 'b' }, instance_only: true };
     await done(move(body));
@@ -61,7 +61,7 @@ describe('an instance moves', () => {
     expect(await slice.ask('GET', '/1.0/instances/c1')).toMatchObject({ status: 404 });
   });
 
-  test('not to where it is, onto another, to what does not exist, or while it runs', async () => {
+  test('is refused for the same pool, a name in use, a missing target or a running instance', async () => {
     await done(slice.ask('POST', '/1.0/instances', { name: 'c2', source: { type: 'none' } }));
     expect(await slice.outcome(await move({ pool: 'one' }))).toContain('Requested storage pool is the same as current pool');
     expect(await move({ pool: 'two', name: 'c2' })).toMatchObject({ status: 409 });
@@ -74,7 +74,7 @@ describe('an instance moves', () => {
     expect(slice.local.volumeIntents()).toEqual([]);
   });
 
-  test('or stays as it was when that fails', async () => {
+  test('that fails leaves the instance unchanged', async () => {
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
     expect(await slice.outcome(await move({ pool: 'two' }))).toContain('disk full');
     expect(volumes()).toEqual(['c1']);
@@ -85,7 +85,7 @@ describe('an instance moves', () => {
   });
 });
 
-test('a rebuild keeps the instance and replaces its files, or neither', async () => {
+test('a rebuild replaces the files of an instance, and changes nothing if it fails', async () => {
   expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/c1/rebuild', { source: { type: 'none' } }))).toContain(
     'has snapshots',
   );

@@ -29,7 +29,7 @@ export class LocalMove {
     const { from, to } = plan;
     if (from.pool === to.pool && from.key === to.key) throw conflict(`Instance "${to.name}" already exists`);
     await this.settlement.settleEarlier(to);
-    if (await this.transfers.exists(to)) throw conflict(`Volume "${to.key}" is there already`);
+    if (await this.transfers.exists(to)) throw conflict(`Volume "${to.key}" already exists in the target pool`);
     const ends: readonly [MoveEnd, MoveEnd] = [
       { volume: from, kind: 'departure', token: move.token },
       { volume: to, kind: 'arrival', token: move.token },

@@ -27,7 +27,7 @@ afterEach(() => {
 
 const FULL = { error: 'Failed to receive: run out of disk space', kind: 'internal' };
 
-test('a target that gives up while it receives says why after what its program said', async () => {
+test('the refusal of a target that fails during the transfer is found after its transfer data', async () => {
   const program = source.input();
   target.output().end('what rsync answers');
   for await (const _ of program);
@@ -36,14 +36,14 @@ test('a target that gives up while it receives says why after what its program s
   expect(await refusal).toMatchObject({ message: FULL.error, kind: FULL.kind });
 });
 
-test('a target that gives up before it receives says why in place of what its program would say', async () => {
+test('the refusal of a target that fails before the transfer is found in place of the transfer data', async () => {
   const program = source.input();
   await sendDocument(target, FULL);
   for await (const _ of program);
   expect(await refusalAfterFailure(source)).toMatchObject({ message: FULL.error });
 });
 
-test('a target that is gone says nothing', async () => {
+test('a closed connection yields no refusal', async () => {
   target.close();
   expect(await refusalAfterFailure(source)).toBeUndefined();
 });

@@ -5,8 +5,8 @@ import type { Channel } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 
 /**
- * What two members say to each other when an instance moves from one to the other, over one websocket: an offer and its
- * answer, the volume, that it has arrived, and that the move is committed. Everything else they know from the database.
+ * The messages of a move between two members, on one websocket: the offer, its answer, the volume, the report of its arrival, and the
+ * report of the commit. Both members read everything else from the database.
  */
 
 const transferType = z.object({ method: z.enum(['rsync', 'disk', 'btrfs', 'zfs']), features: z.array(z.string()) });
@@ -14,19 +14,19 @@ const transferType = z.object({ method: z.enum(['rsync', 'disk', 'btrfs', 'zfs']
 export const OfferSchema = z.object({
   instance: z.number().int(),
   token: z.string().min(1),
-  /** What it will be on the target. */
+  /** The instance's pool, project and name on the target. */
   pool: z.string(),
   project: z.string(),
   name: z.string(),
   snapshots: z.array(z.string()),
   types: z.array(transferType),
-  /** It runs, and is to go on: memory and disk follow the volume. With `shared` the target sees the volume. Undefined: it is stopped. */
+  /** Live migration: memory and disk follow the volume. With `shared` the target sees the volume. Undefined: the instance is stopped. */
   live: z.enum(['copied', 'shared']).optional(),
 });
 export type Offer = z.infer<typeof OfferSchema>;
 
 const refusal = { error: z.string().optional(), kind: z.string().optional() };
-/** Members of an older version do not say `live`, and would take the volume for that of a stopped instance. */
+/** Older members do not send `live`, and would treat the volume as that of a stopped instance. */
 const AcceptanceSchema = z.object({ ...refusal, type: transferType.optional(), live: z.boolean().optional() });
 const ArrivalSchema = z.object({ ...refusal, changes: z.record(z.string(), z.string()).optional() });
 
@@ -35,7 +35,7 @@ export const refusalOf = (error: unknown): { readonly error: string; readonly ki
   kind: error instanceof Fault ? error.kind : 'internal',
 });
 
-/** @throws Fault with what the target says against it */
+/** @throws Fault with the target's refusal */
 export async function receiveAcceptance(channel: Channel, isLive: boolean): Promise<TransferType> {
   const { type, live = false, ...said } = AcceptanceSchema.parse(await receiveDocument(channel));
   throwRefusal(said);
@@ -44,19 +44,19 @@ export async function receiveAcceptance(channel: Channel, isLive: boolean): Prom
   return type;
 }
 
-/** @returns What is different about the instance there. @throws Fault when it did not arrive */
+/** @returns The keys that the target has changed. @throws Fault if the instance did not arrive */
 export async function receiveArrival(channel: Channel): Promise<Readonly<Record<string, string>>> {
   const { changes = {}, ...said } = ArrivalSchema.parse(await receiveDocument(channel));
   throwRefusal(said);
   return changes;
 }
 
-/** A target that gives up says so at once. */
+/** A target reports its failure at once. */
 const REASON_MS = 2_000;
 
-/** Why the target gave up while a volume was sent to it. Undefined: it says nothing. */
+/** The target's reason for a failed volume transfer; undefined if it sent none. */
 export async function refusalAfterFailure(channel: Channel & { readonly lastWords: string }): Promise<Fault | undefined> {
-  // Before anything was received it says so where the sending program expects an answer.
+  // A refusal before the first data arrives where the sending program expects its answer.
   const said = refusalIn(channel.lastWords);
   if (said !== undefined) return said;
   let timer: NodeJS.Timeout | undefined;
@@ -87,7 +87,7 @@ function throwRefusal({ error, kind }: { readonly error?: string | undefined; re
   if (error !== undefined) throw new Fault((kind ?? 'internal') as FaultKind, error);
 }
 
-/** The best that both can, with the features that both have. */
+/** The best transfer method that both members support, with their common features. */
 export function agreeOn(offered: readonly TransferType[], own: readonly TransferType[]): TransferType {
   for (const type of own) {
     const other = offered.find((one) => one.method === type.method);

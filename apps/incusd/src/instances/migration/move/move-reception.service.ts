@@ -25,10 +25,10 @@ import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
 import { watchPeer } from './peer-watch.js';
 import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 
-/** The member that offers an instance has committed what the offer speaks of: it is on its way here. */
+/** How long this replica may take to apply what the source committed before its offer. */
 const CATCH_UP_MS = 10_000;
 
-/** The other end of `InstanceMoves`: takes instances in that other members move here. */
+/** The target of a move between members. `MoveDeparture` is the source. */
 @Injectable()
 export class MoveReception {
   constructor(
@@ -45,7 +45,7 @@ export class MoveReception {
     @Log private readonly log: Log,
   ) {}
 
-  /** Resolves when the move is over, whichever way. */
+  /** Resolves when the move has succeeded or failed. */
   async receive(socket: WebSocket): Promise<void> {
     const channel = new WebSocketChannel(socket);
     const abort = new AbortController();
@@ -83,13 +83,13 @@ export class MoveReception {
       const arrival = live === undefined ? undefined : await this.live.receive(instance, volume, live.accept, signal);
       const { isHere, stop } = this.live.untilHere(instance);
       if (arrival !== undefined) await sendDocument(channel, { changes: arrival.changes });
-      // Or nothing, when the connection ends: the rows know.
+      // If the connection closes without this message, the rows decide.
       const told = receiveDocument(channel).then(
         () => true,
         () => false,
       );
       const isCommitted = await Promise.race([told, isHere.then(() => true)]).finally(stop);
-      // Every millisecond until then the instance stands still.
+      // The VM is paused until here, so it resumes before the move is settled.
       if (isCommitted) await arrival?.begin();
     } finally {
       live?.end();
@@ -111,8 +111,9 @@ export class MoveReception {
     const config = this.store.readNow((view) => findStorageVolume(view, from))?.config;
     const volume = { ...from, config, pool, project, name, key: instanceKey(project, name) };
     await this.settlement.settleEarlier(volume);
-    // Once it is noted it is ours to remove.
-    if (offer.live !== 'shared' && (await this.transfers.exists(volume))) throw conflict(`Volume "${volume.key}" is there already`);
+    // Settling removes a noted volume, so an existing one must be refused first.
+    if (offer.live !== 'shared' && (await this.transfers.exists(volume)))
+      throw conflict(`Volume "${volume.key}" already exists in the target pool`);
     return { instance, volume, type };
   }
 }

@@ -3,7 +3,7 @@ import { INTERNAL_SOCKETS } from '../../../member/internal-calls.js';
 import type { LiveConnections } from '../live/live-connections.js';
 import type { MoveReception } from './move-reception.service.js';
 
-/** Where other members bring their instances. Nobody else gets this far. */
+/** The control connection of a move. Only cluster members are admitted. */
 export function movesRoute(reception: MoveReception): UpgradeRoute {
   return {
     path: new RegExp(`^${INTERNAL_SOCKETS.moves}$`),
@@ -15,7 +15,7 @@ export function movesRoute(reception: MoveReception): UpgradeRoute {
   };
 }
 
-/** Where the memory and the disks of instances arrive that move while they run. */
+/** The memory and disk connections of a live migration. */
 export function liveMovesRoute(connections: LiveConnections): UpgradeRoute {
   return {
     path: new RegExp(`^${INTERNAL_SOCKETS.liveMoves}$`),

@@ -3,10 +3,10 @@ import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Peers } from '../../../member/peers.js';
 import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 
-/** A transfer is not given up for a short failure: it may be long, and would begin again. */
+/** A short outage does not abort a transfer, which would have to start from the beginning. */
 const PATIENCE = { silentMs: 30_000, waitedMs: 30_000 };
 
-/** Aborts a connection when the member at its other end has been silent for too long. @returns What ends the watch. */
+/** Aborts a connection when the member at its other end has been silent for too long. @returns How to stop watching. */
 export function watchPeer(peers: Pick<Peers, 'waitFor'>, node: NodeRecord, channel: WebSocketChannel): () => void {
   return peers.waitFor(node, PATIENCE, () => channel.abort(new Fault('unavailable', `Cluster member "${node.name}" does not respond`)));
 }

@@ -34,7 +34,7 @@ export class TargetStart {
   async startOrTakeBack(caller: Caller | undefined, before: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<void> {
     await this.startThere(caller, before.id, target).catch(async (error: unknown) => {
       await this.takeBack(caller, before, target, signal).catch((cause: unknown) => {
-        throw new Fault('internal', `${messageOf(error)}, and does not come back: ${messageOf(cause)}`, {}, { cause });
+        throw new Fault('internal', `${messageOf(error)}. Moving it back also failed: ${messageOf(cause)}`, {}, { cause });
       });
       throw error;
     });

@@ -40,8 +40,8 @@ export interface ArrivingSnapshot {
 }
 
 /**
- * Makes an instance what another one is by now: files and snapshots, not configuration. The former files are kept until the
- * rows say that the new ones are right, as when a snapshot is restored. Everything must be called inside the instance's turn.
+ * Gives an instance the current files and snapshots of a source; its configuration stays. As in a snapshot restore, the old files are
+ * kept until the rows are committed. `clear` and `replace` must be called inside the instance's turn.
  */
 @Injectable()
 export class InstanceRefresh {
@@ -56,7 +56,7 @@ export class InstanceRefresh {
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
   ) {}
 
-  /** As it is now. @throws Fault `invalid` when it runs */
+  /** Reads the instance again. @throws Fault `invalid` if it runs */
   target(id: number): InstanceRecord {
     const instance = this.store.readNow((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found');
@@ -64,7 +64,7 @@ export class InstanceRefresh {
     return instance;
   }
 
-  /** Removes the snapshots that the source does not have. @returns Names of those that are to come. */
+  /** Removes the snapshots that the source does not have. @returns The names of the snapshots to transfer. */
   async clear(
     caller: Caller,
     instance: InstanceRecord,
@@ -72,7 +72,7 @@ export class InstanceRefresh {
     excludeOlder: boolean,
   ): Promise<readonly string[]> {
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
-    // Migrations tell the times of instances' snapshots in seconds.
+    // The migration protocol has the times of instance snapshots in seconds.
     const { missing, extra } = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
     await this.shared.prepareRefresh(caller, this.kind, instance, extra);
@@ -97,14 +97,14 @@ export class InstanceRefresh {
     await Undo.run(async (undo) => {
       this.local.noteVolumeIntent(volume, note);
       for (const snapshot of names) this.local.noteVolumeIntent(volume, { snapshot });
-      undo.add('forget the notes', forget);
+      undo.add('clear the intent notes', forget);
       await receive();
-      undo.add('bring back the former content', () => this.snapshots.undoRestore(volume));
+      undo.add('restore the previous content', () => this.snapshots.undoRestore(volume));
       for (const name of names) undo.add('remove a snapshot', () => this.snapshots.remove(volume, name));
       await this.snapshots.requireCountedSize(volume);
       await this.store.transaction(async (tx) => {
         patchInstanceConfig(tx, instance.id, { 'volatile.uuid.generation': generation });
-        // Its saved memory went with its disk.
+        // The saved state belongs to the replaced disk.
         await setInstanceStateful(tx, instance.id, false);
         const { id: volumeId } = getStorageVolume(tx, volume);
         for (const { row, volume: described } of arriving) {

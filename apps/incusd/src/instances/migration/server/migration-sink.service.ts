@@ -29,7 +29,7 @@ export class MigrationSinkService {
 
   /**
    * @param known The stored configuration of the source, if it is an instance of this cluster.
-   * @throws Fault before any operation is made
+   * @throws Fault before an operation is created
    */
   async begin(caller: Caller, post: InstancesPost, known: Known = { isArriving: true }): Promise<Operation> {
     const { mode = '' } = post.source;

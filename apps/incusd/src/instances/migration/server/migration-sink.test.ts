@@ -13,7 +13,7 @@ import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 import { arrivingSnapshots } from './arriving-snapshots.js';
 
-/** Whoever sends may be an enemy: whatever comes, the instance is there as a whole, or nothing of it is. */
+/** The source is not trusted: whatever it sends, the instance is created completely or not at all. */
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -78,7 +78,7 @@ const residue = (): string[] => [
   ...slice.local.volumeIntents().map((noted) => noted.name),
 ];
 
-describe('a migration that is none', () => {
+describe('an invalid migration', () => {
   beforeEach(() => expect(residue()).toEqual([]));
 
   const cases: Readonly<Record<string, (begun: Begun) => void | Promise<void>>> = {
@@ -128,7 +128,7 @@ describe('a migration that is none', () => {
     });
   }
 
-  test('does not touch what it should refresh', async () => {
+  test('leaves the instance that it should refresh unchanged', async () => {
     const created = await slice.ask('POST', '/1.0/instances', { name: 'c1', source: { type: 'none' } });
     expect(await slice.outcome(created)).toBe('');
     const begun = await begin({ refresh: true });
@@ -144,7 +144,7 @@ describe('a migration that is none', () => {
   });
 });
 
-test('the size of a disk, which comes with the configuration of a snapshot, is none of it', () => {
+test('the disk size that a source adds to the configuration of a snapshot is not stored', () => {
   const config = { 'limits.memory': '1GiB', size: '10737418240' };
   const [arrived] = arrivingSnapshots({ ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { config })] }, 'pool', {
     type: 'virtual-machine',
@@ -163,7 +163,7 @@ test('a target that cannot be dialled is refused at once', async () => {
   expect((await ask({ mode: 'carry' })).error).toContain('Mode "carry" not implemented');
 });
 
-test('a snapshot of a machine keeps its memory, except in a restricted project', () => {
+test('a VM snapshot stays stateful, except in a restricted project', () => {
   const offer = { ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { stateful: true })] };
   const arrived = (restricted: string): unknown =>
     arrivingSnapshots(offer, 'pool', { type: 'virtual-machine', projectConfig: { restricted } });

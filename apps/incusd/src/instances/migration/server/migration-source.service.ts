@@ -42,7 +42,7 @@ export class MigrationSourceService {
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
   ) {}
 
-  /** @throws Fault before any operation is made */
+  /** @throws Fault before an operation is created */
   begin(caller: Caller, sent: SentInstance, options: SourceOptions): Operation {
     const { instance, snapshot } = sent;
     demandInstanceFiles(caller, instance.project, instance.name);
