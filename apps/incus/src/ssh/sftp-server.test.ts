@@ -107,6 +107,41 @@ test('shells, commands and other subsystems are refused', async () => {
   await expect(subsystem(client, 'other')).rejects.toThrow('Unable to start subsystem');
 });
 
+/** The client of ssh2 has no public methods for the messages of other clients. */
+interface Protocol {
+  readonly _handlers: Record<string, (...args: unknown[]) => void>;
+  service(name: string): void;
+  channelClose(id: number): void;
+}
+const protocolOf = (client: Client): Protocol => (client as Client & { _protocol: Protocol })._protocol;
+
+test('a client that prefers the group exchange gets a key exchange that works', async () => {
+  const client = await logIn((await serve()).socket, { algorithms: { kex: ['diffie-hellman-group-exchange-sha256', 'ecdh-sha2-nistp256'] } });
+  expect(String(await buffer((await subsystem(client)).end('words')))).toBe('words');
+});
+
+test('a client may request the authentication service before each attempt, as Paramiko does', async () => {
+  const client = new ssh2.Client();
+  const tries = ['wrong', LOGIN.password];
+  const authHandler: ConnectConfig['authHandler'] = (_methods, _isPartial, next) => {
+    const attempt = { type: 'password', username: LOGIN.user, password: tries.shift()! } as const;
+    protocolOf(client)._handlers['SERVICE_ACCEPT'] = () => next(attempt);
+    protocolOf(client).service('ssh-userauth');
+  };
+  await logIn((await serve({ login: LOGIN })).socket, { authHandler }, client);
+  expect(tries).toEqual([]);
+});
+
+test('closing a session whose command was refused gets a reply', async () => {
+  const { socket, backends } = await serve();
+  const client = await logIn(socket);
+  await new Promise((resolve) => client.exec('true', resolve));
+  const replied = new Promise((resolve) => (protocolOf(client)._handlers['CHANNEL_CLOSE'] = resolve));
+  protocolOf(client).channelClose(0);
+  await replied;
+  expect(backends.map(({ destroyed }) => destroyed)).toEqual([true]);
+});
+
 test('a backend closes with its session or connection, and a session closes with its backend', async () => {
   const { socket, backends } = await serve();
   const client = await logIn(socket);

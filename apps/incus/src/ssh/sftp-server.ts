@@ -1,10 +1,14 @@
 import { generateKeyPairSync } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import ssh2, { type AuthContext, type Connection, type Session } from 'ssh2';
+import ssh2, { type Algorithms, type AuthContext, type Connection, type Session } from 'ssh2';
 import { messageOf } from '@incus/base/fault.js';
+import { acceptRepeatedServiceRequests, answerCloseOfUnusedSession } from './ssh2-corrections.js';
 
 const AUTH_FAILURES_MAX = 6;
+
+/** ssh2 offers the group exchange by default, but its server cannot perform it. */
+const ALGORITHMS: Algorithms = { compress: ['none'], kex: { append: [], prepend: [], remove: ['diffie-hellman-group-exchange-sha256'] } };
 
 // No keepalive: a client that is suspended for a minute must not lose its connection.
 ssh2.Server.KEEPALIVE_CLIENT_INTERVAL = 0;
@@ -27,7 +31,7 @@ export const generateHostKey = (): string =>
 export function serveSshClient(socket: Socket, options: SshServerOptions): void {
   let isSsh = false;
   // Each socket has its own server, because ssh2 does not report which socket a connection belongs to.
-  const server = new ssh2.Server({ hostKeys: [options.hostKey], ident: 'incus', algorithms: { compress: ['none'] } }, (client) => {
+  const server = new ssh2.Server({ hostKeys: [options.hostKey], ident: 'incus', algorithms: ALGORITHMS }, (client) => {
     isSsh = true;
     serveConnection(client, socket, options);
   });
@@ -46,6 +50,7 @@ function serveConnection(client: Connection, socket: Socket, { login, connect, o
     if (error.code !== 'ECONNRESET') onProblem(error.message);
   });
 
+  acceptRepeatedServiceRequests(client);
   let failures = 0;
   client.on('authentication', (attempt) => {
     if (isAuthorized(attempt, login)) return attempt.accept();
@@ -72,7 +77,9 @@ function serveConnection(client: Connection, socket: Socket, { login, connect, o
         if (socket.destroyed) return void backend.destroy();
         backends.add(backend);
         backend.once('close', () => backends.delete(backend));
-        relaySftp(accept(), backend);
+        const session = accept();
+        answerCloseOfUnusedSession(client, session);
+        relaySftp(session, backend);
       },
       (error: unknown) => {
         reject();
