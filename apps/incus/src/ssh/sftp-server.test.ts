@@ -116,7 +116,9 @@ interface Protocol {
 const protocolOf = (client: Client): Protocol => (client as Client & { _protocol: Protocol })._protocol;
 
 test('a client that prefers the group exchange gets a key exchange that works', async () => {
-  const client = await logIn((await serve()).socket, { algorithms: { kex: ['diffie-hellman-group-exchange-sha256', 'ecdh-sha2-nistp256'] } });
+  const client = await logIn((await serve()).socket, {
+    algorithms: { kex: ['diffie-hellman-group-exchange-sha256', 'ecdh-sha2-nistp256'] },
+  });
   expect(String(await buffer((await subsystem(client)).end('words')))).toBe('words');
 });
 

@@ -8,7 +8,7 @@ import { listNetworkForwards } from '@incus/db/repositories/network-forwards.rep
 import { findNetwork, getNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
 import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
@@ -64,7 +64,7 @@ export class NicAttachments {
     const { parent = '', vlan = '', mtu = '', gvrp = '' } = network.config;
     // A bridge is not moved into an instance: the NIC becomes one of its ports.
     const isBridge = capabilitiesOf(network).exclusiveParent && existsSync(`/sys/class/net/${parent}/bridge`);
-    return { ...own, nictype: isBridge ? 'bridged' : network.type, ...filled({ parent, vlan, mtu, gvrp }) };
+    return { ...own, nictype: isBridge ? 'bridged' : getNetworkType(network.type).nicType, ...filled({ parent, vlan, mtu, gvrp }) };
   }
 
   /** The name of the managed network that a NIC is on, if any. The parent interface need not exist. */
@@ -121,7 +121,7 @@ export class NicAttachments {
     const network = await this.managedNetwork(project, device);
     const found = network === undefined ? undefined : await this.store.read((view) => this.find(view, project, network));
     // The firewall of the host does not see the traffic of such a network, which applies the rules itself.
-    if (found !== undefined && capabilitiesOf(found).hostInterface === 'none') return undefined;
+    if (found !== undefined && !getNetworkType(found.type).nicFiltersOnHost) return undefined;
     const reserved = network === undefined || (nic.pin ?? []).length === 0 ? nic : await this.reserve(project, network, nic);
     // If the network has no address for the NIC, the filter allows none.
     const fixed = { ...device, 'ipv4.address': reserved.ipv4 ?? 'none', 'ipv6.address': reserved.ipv6 ?? 'none' };

@@ -11,8 +11,7 @@ type Config = Readonly<Record<string, string>>;
 type Rules = Readonly<Record<string, Check>>;
 
 /** Networks that are an interface of the host, which instances share or get. */
-export const PARENT_NETWORK_TYPES = ['physical', 'macvlan', 'sriov'] as const;
-export type ParentNetworkType = (typeof PARENT_NETWORK_TYPES)[number];
+export type ParentNetworkType = 'physical' | 'macvlan' | 'sriov';
 
 const PARENT: Rules = { mtu: is.optional(is.isMtu), parent: is.required(is.isInterfaceName), vlan: is.optional(is.isVlan) };
 
