@@ -3,7 +3,7 @@
  * already there. It prints a {@link Prepared} as JSON; messages go to standard error.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   BUILD_PACKAGES,
@@ -46,6 +46,8 @@ const STEPS = {
     if (!isDebianRoot) return;
     ensurePackages([...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES], say);
     ensureSubordinateIds(say);
+    // Before an image is made, which would create it for root only: unprivileged containers run the stock programs in it.
+    mkdirSync(cache, { recursive: true });
   },
   'stock programs'() {
     if (!isDebian()) return {};

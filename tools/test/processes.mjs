@@ -1,4 +1,4 @@
-/** Starts the processes of a test run. Their output is printed in one piece when they end, because several run at once. */
+/** Starts the processes of a test run. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -29,13 +29,12 @@ const JEST_NOISE = /^(Running \w+ projects?|Ran all test suites|Test results wri
  */
 function start([program = '', ...args], env, stdout) {
   const child = spawn(program, args, { cwd: root, stdio: ['ignore', stdout, 'pipe'], env });
-  /** @type {Buffer[]} */
-  const output = [];
-  for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => output.push(chunk));
-  const ended = once(child, 'close').then(([status, signal]) => {
-    process.stderr.write(Buffer.concat(output).toString().replace(JEST_NOISE, ''));
-    return { succeeded: status === 0, reason: String(signal ?? `exit status ${status}`) };
-  });
+  for (const stream of [child.stdout, child.stderr])
+    stream?.setEncoding('utf8').on('data', (text) => process.stderr.write(String(text).replace(JEST_NOISE, '')));
+  const ended = once(child, 'close').then(([status, signal]) => ({
+    succeeded: status === 0,
+    reason: String(signal ?? `exit status ${status}`),
+  }));
   return { child, ended };
 }
 

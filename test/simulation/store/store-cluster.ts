@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MemoryGroup, type ProposalPlan } from '@incus/cluster/memory/memory-group.js';
 import { STORE_RULES, type StoreRules } from '@incus/db/store/rules.js';
@@ -12,6 +11,7 @@ import type { ClientWorld } from './store-clients.js';
 import { type Life, StoreMember } from './store-member.js';
 import type { VirtualTime } from './virtual-time.js';
 import { Watchers } from './watchers.js';
+import { makeMemoryFolder } from '../../fixtures/memory-folder.js';
 
 export interface ClusterOptions {
   readonly members: number;
@@ -27,7 +27,7 @@ const PATIENCE = { totalMs: 600, electionMs: 0, repeatMs: 50, pauseMs: 10, retur
 
 /** Some stores on one engine in memory, their files, and everything that is told of them. */
 export class StoreCluster implements ClientWorld {
-  readonly folder = mkdtempSync(join(tmpdir(), 'incus-ts-sim-store-'));
+  readonly folder = makeMemoryFolder('incus-ts-sim-store-');
   readonly group: MemoryGroup;
   readonly members: readonly StoreMember[];
   readonly watchers: Watchers;

@@ -22,6 +22,10 @@ function describe(frame) {
   return 'lineNumber' in origin ? text.replace(`${url}:${line}:${column}`, `${file}:${origin.lineNumber}:${origin.columnNumber}`) : text;
 }
 
+/** Jest shows the source around the first frame outside node_modules, which must not be one of this runner. */
+const isOfTests = (/** @type {NodeJS.CallSite} */ frame) => frame.getFileName()?.startsWith(new URL('.', import.meta.url).href) !== true;
+
 export function mapStackTraces() {
-  Error.prepareStackTrace = (error, frames) => [Error.prototype.toString.call(error), ...frames.map(describe)].join('\n    at ');
+  Error.prepareStackTrace = (error, frames) =>
+    [Error.prototype.toString.call(error), ...frames.filter(isOfTests).map(describe)].join('\n    at ');
 }

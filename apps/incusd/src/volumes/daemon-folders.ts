@@ -17,6 +17,9 @@ interface Door {
   whenIdle: (() => void) | undefined;
 }
 
+/** The doors that the running work has passed. Not a field: before Node 24, each storage ever used slows down every promise. */
+const inside = new AsyncLocalStorage<ReadonlySet<Door>>();
+
 /**
  * The daemon's own directories while their content may move to another place.
  *
@@ -29,7 +32,6 @@ export class DaemonFolders {
     backups: { users: 0, closed: undefined, whenIdle: undefined },
     images: { users: 0, closed: undefined, whenIdle: undefined },
   };
-  private readonly inside = new AsyncLocalStorage<ReadonlySet<DaemonFolder>>();
 
   constructor(@Settings private readonly settings: Settings) {}
 
@@ -39,13 +41,13 @@ export class DaemonFolders {
   }
 
   async use<T>(folder: DaemonFolder, work: () => Promise<T>): Promise<T> {
-    const held = this.inside.getStore() ?? new Set();
-    if (held.has(folder)) return work();
     const door = this.doors[folder];
+    const held = inside.getStore() ?? new Set();
+    if (held.has(door)) return work();
     while (door.closed !== undefined) await door.closed;
     door.users++;
     try {
-      return await this.inside.run(new Set([...held, folder]), work);
+      return await inside.run(new Set([...held, door]), work);
     } finally {
       door.users--;
       if (door.users === 0) door.whenIdle?.();

@@ -17,22 +17,23 @@ const UNCAPTURED = new Set(['replica', 'commits', 'refusals', 'schema']);
  * cascades as well, and a ROLLBACK empties what they wrote.
  */
 export function createCapture(connection: Connection): void {
-  // They name columns, and these may be others since they were made.
-  for (const { name } of connection.all<{ name: string }>(
-    "SELECT name FROM temp.sqlite_schema WHERE type = 'trigger' AND name GLOB 'capture_*'",
-  ))
-    connection.exec(`DROP TRIGGER temp."${name}"`);
   connection.exec('CREATE TEMP TABLE IF NOT EXISTS captured (seq INTEGER PRIMARY KEY, tbl TEXT NOT NULL, before TEXT, after TEXT)');
-  for (const table of capturedTables(connection)) {
-    const columns = connection.all<{ name: string }>(`SELECT name FROM pragma_table_info(?)`, table).map((column) => column.name);
-    const image = (side: 'OLD' | 'NEW'): string => `json_object(${columns.map((c) => `'${c}', ${side}."${c}"`).join(', ')})`;
-    const trigger = (event: string, before: string, after: string): string =>
-      `CREATE TEMP TRIGGER "capture_${event.toLowerCase()}_${table}" AFTER ${event} ON main."${table}" ` +
-      `BEGIN INSERT INTO captured (tbl, before, after) VALUES ('${table}', ${before}, ${after}); END`;
-    connection.exec(trigger('INSERT', 'NULL', image('NEW')));
-    connection.exec(trigger('UPDATE', image('OLD'), image('NEW')));
-    connection.exec(trigger('DELETE', image('OLD'), 'NULL'));
-  }
+  const missing = new Set(capturedTables(connection).flatMap((table) => triggersOf(connection, table)));
+  // Creating a trigger is slow, so those whose table has not changed stay. SQLite stores their text without the word TEMP.
+  for (const { name, sql } of connection.all<{ name: string; sql: string }>(
+    "SELECT name, sql FROM temp.sqlite_schema WHERE type = 'trigger' AND name GLOB 'capture_*'",
+  ))
+    if (!missing.delete(sql.replace('CREATE', 'CREATE TEMP'))) connection.exec(`DROP TRIGGER temp."${name}"`);
+  for (const sql of missing) connection.exec(sql);
+}
+
+function triggersOf(connection: Connection, table: string): string[] {
+  const columns = connection.all<{ name: string }>(`SELECT name FROM pragma_table_info(?)`, table).map((column) => column.name);
+  const image = (side: 'OLD' | 'NEW'): string => `json_object(${columns.map((c) => `'${c}', ${side}."${c}"`).join(', ')})`;
+  const trigger = (event: string, before: string, after: string): string =>
+    `CREATE TEMP TRIGGER "capture_${event.toLowerCase()}_${table}" AFTER ${event} ON main."${table}" ` +
+    `BEGIN INSERT INTO captured (tbl, before, after) VALUES ('${table}', ${before}, ${after}); END`;
+  return [trigger('INSERT', 'NULL', image('NEW')), trigger('UPDATE', image('OLD'), image('NEW')), trigger('DELETE', image('OLD'), 'NULL')];
 }
 
 export function capturedTables(connection: Connection): string[] {

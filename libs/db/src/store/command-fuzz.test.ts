@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
@@ -11,6 +10,7 @@ import { migrations } from '../migrations/all.js';
 import { Replica } from './replica.js';
 import { STORE_RULES } from './rules.js';
 import { decodeCommand, encodeCommand } from './write-set.js';
+import { makeMemoryFolder } from '../../../../test/fixtures/memory-folder.js';
 
 // Goal: whatever comes out of a log, every member says the same of it, in words, and stays as it was or as the others are.
 // Method: real commands, damaged in every way, given to replicas that begin equal.
@@ -20,7 +20,7 @@ let folder: string;
 let commands: Buffer[];
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'incus-ts-fuzz-'));
+  folder = makeMemoryFolder('incus-ts-fuzz-');
   commands = await realCommands();
 });
 

@@ -111,7 +111,7 @@ describe('after a crash', () => {
       expect(await reopened()).toEqual(after);
       for (const name of readdirSync(folder)) if (join(folder, name) !== path) rmSync(join(folder, name));
     }
-  }, 60_000);
+  });
 
   test('a flip of every byte is reported, or cuts off the last batch only: nothing wrong is ever read', async () => {
     const story = await writeStory();
@@ -139,7 +139,7 @@ describe('after a crash', () => {
     }
     expect(outcomes.reported).toBeGreaterThan(3 * outcomes.cut);
     expect(outcomes.unharmed).toBe(40);
-  }, 60_000);
+  });
 
   test('a torn batch does not come back when the log has grown up to it', async () => {
     // Goal: of two entries written in one batch the first is torn, so the second was never acknowledged either.
