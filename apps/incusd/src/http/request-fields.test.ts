@@ -15,7 +15,7 @@ interface Decoder {
 
 const FOLDER = join(import.meta.dirname, '../../../../libs/api/src');
 const modules = await Promise.all(
-  readdirSync(FOLDER)
+  readdirSync(FOLDER, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.schema.ts'))
     .map((name) => import(join(FOLDER, name)) as Promise<Readonly<Record<string, Decoder>>>),
 );
