@@ -23,8 +23,8 @@ const SSH = ['-F', 'none', '-i', key, '-oBatchMode=yes', '-oStrictHostKeyCheckin
 
 let daemon: TestDaemon;
 
-const ssh = (script: string): string =>
-  spawnSync('ssh', [...SSH, `debian@${ADDRESS}`, script], { encoding: 'utf8', timeout: 60_000 }).stdout.trim();
+const ssh = (script: string, timeout = 60_000): string =>
+  spawnSync('ssh', [...SSH, `debian@${ADDRESS}`, script], { encoding: 'utf8', timeout }).stdout.trim();
 const answers = (script: string, expected: string): Promise<void> =>
   until(() => ssh(script) === expected, BOOT_MS, `${script} to print ${expected}`, 10 * SLOW_POLL_MS);
 
@@ -96,6 +96,6 @@ test('the steps in the error of "incus exec" install the agent, and cloud-init f
   daemon.ok(['start', 'shop'], slow);
   rmSync(join(folder, 'hosts'));
   await answers('hostname', 'shop');
-  ssh(`sudo sh -c '${inGuest}'`);
+  expect(ssh(`sudo sh -c '${inGuest}'`, BOOT_MS)).toContain('The agent is installed');
   await until(() => daemon.incus(['exec', 'shop', '--', 'hostname']).stdout === 'shop\n', BOOT_MS, 'the agent', 10 * SLOW_POLL_MS);
 });

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { instanceKey } from '@incus/incusd-app/instances/core/instance-spec.js';
+import { instanceKey } from '@incus/incusd-app/access/qualified-names.js';
 import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
 import { namesIn, POOL_DIRECTORIES, type TakeoverJournal } from './journal.js';
 import { TAKEN_OVER_PATCH } from '@incus/db/takeover/source-statements.js';

@@ -55,7 +55,7 @@ export class GuestEndService {
     if (action === 'release') return;
     // Not awaited: the start waits for this cleanup to finish.
     void this.runtime
-      .exclusive(id, 'restart', () => this.restarts.finishRestart(undefined, instance))
+      .exclusive(id, 'restart', () => this.restarts.restartAutomatically(instance))
       .catch((error: unknown) => this.log.error({ err: error, instance: instance.name }, 'could not restart an instance automatically'));
   }
 }

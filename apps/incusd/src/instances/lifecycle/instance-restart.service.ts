@@ -24,12 +24,12 @@ export class InstanceRestartService {
   /** Ends the guest, if it runs, and starts it. `how.signal` applies only to the stop. */
   async restart(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions): Promise<void> {
     if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, how);
-    await this.finishRestart(caller, instance);
+    await this.starts.start(caller, instance, this.operations.untilDrained(), { event: 'instance-restarted' });
   }
 
-  /** The start phase of a restart. */
-  finishRestart(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
-    return this.starts.start(caller, instance, this.operations.untilDrained(), { event: 'instance-restarted' });
+  /** Follows a guest's reboot or crash. No drain waits for it, so none aborts it: a host shutdown stops the instance afterwards. */
+  restartAutomatically(instance: InstanceRecord): Promise<void> {
+    return this.starts.start(undefined, instance, new AbortController().signal, { event: 'instance-restarted' });
   }
 
   /** Starts an instance that was stopped for work that has failed. @param signal That of the work; ignored if it has aborted. */

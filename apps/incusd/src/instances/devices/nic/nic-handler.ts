@@ -85,10 +85,12 @@ export class NicHandler implements DeviceHandler {
   }
 
   async attach(instance: DeviceOwner, before: DeviceOwner | undefined): Promise<void> {
-    for (const { project, network, nic } of without(await this.reservationsOf(instance), await this.reservationsOf(before)))
+    for (const { project, network, nic } of await this.reservationsOf(instance)) {
+      if (before !== undefined && hasSamePort(before, instance, nic)) continue;
       await this.networks.writePort(project, network, nic).catch((error: unknown) => {
         throw faultFrom(`Failed to write the port of NIC ${quote(nic.device)} to OVN (the instance keeps the NIC)`, error);
       });
+    }
   }
 
   async held(instance: InstanceRecord): Promise<HeldResources> {
@@ -128,6 +130,14 @@ export class NicHandler implements DeviceHandler {
 /** Whether both are for the same NIC on the same network, even with different addresses. */
 const isSameNic = (a: Reservation, b: Reservation): boolean =>
   a.network === b.network && a.nic.device === b.nic.device && a.nic.instanceKey === b.nic.instanceKey;
+
+/** Looks up no network: after the commit, the NIC's previous network may be deleted at any time. */
+function hasSamePort(before: DeviceOwner, after: DeviceOwner, nic: NicReservation): boolean {
+  const [former, present] = [before.expandedDevices[nic.device], after.expandedDevices[nic.device]];
+  if (former === undefined || before.project !== after.project) return false;
+  const isSameNetwork = ['type', 'nictype', 'network', 'parent'].every((key) => former[key] === present?.[key]);
+  return isSameNetwork && isDeepStrictEqual(reservationOf(before, nic.device, former), nic);
+}
 
 const without = (all: readonly Reservation[], others: readonly Reservation[]): Reservation[] =>
   all.filter((one) => !others.some((other) => isDeepStrictEqual(one, other)));

@@ -57,10 +57,10 @@ restorecon -R "$own" 2>/dev/null || true
 `;
 
 export const INSTALL_SCRIPT = `#!/bin/sh
-# Installs the Incus agent in a virtual machine with systemd: mount the share "config" or the disc "incus-agent", enter it, run this.
+# Installs the Incus agent in a VM with systemd: mount the share "config" or the CD-ROM "incus-agent", enter it, run this.
 set -eu
 if [ ! -d systemd ] || [ ! -e incus-agent ]; then
-    echo "Run this script in the folder that it is in" >&2
+    echo "Run this script from its own directory" >&2
     exit 1
 fi
 for base in /usr/lib /lib /etc; do
@@ -68,7 +68,7 @@ for base in /usr/lib /lib /etc; do
     base=
 done
 if [ -z "$base" ]; then
-    echo "No folder for systemd's services and udev's rules can be written to" >&2
+    echo "No directory for systemd's services and udev's rules can be written to" >&2
     exit 1
 fi
 cp udev/99-incus-agent.rules "$base/udev/rules.d/"
