@@ -121,7 +121,9 @@ export async function vsockInMachine() {
  * @param {readonly string[]} parts The parts of the script to run, or none for all.
  */
 export function apparmorInMachine(parts) {
-  const tools = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor.d', '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
+  // Without /etc/apparmor the parser prints a warning before its version, and LXC takes it for missing.
+  const apparmor = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor', '/etc/apparmor.d'];
+  const tools = [...apparmor, '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
   return inMachine('apparmor.sh', `PARTS='${parts.join(' ') || 'devices pools container'}'`, {
     ...LEAN,
     modules: ['tun', 'veth', 'overlay', 'vhost_net', 'vhost_vsock', 'dm-mod', 'dm-thin-pool'],

@@ -17,13 +17,13 @@ import { TakeoverSite } from './site.js';
 import { SwitchOver } from './switch-over.js';
 import { WayBack } from './way-back.js';
 
-export const TAKEOVER_USAGE = `Takes over everything of the LXD or stock Incus on this machine, with its data in place.
+export const TAKEOVER_USAGE = `Takes over everything of the LXD or stock Incus on this server, with its data in place.
 
 Usage:
-  lxd-to-incus --dry-run    Show what is taken over, what changes and what stands in the way
+  lxd-to-incus --dry-run    Show what is taken over, what changes and what blocks it
   lxd-to-incus              Take over. If anything fails, the source is restored
   lxd-to-incus --back       Restore the source, until --commit
-  lxd-to-incus --commit     Give up the way back
+  lxd-to-incus --commit     Make the takeover final, which rules out --back
 
 Flags:
       --yes                    Do not ask

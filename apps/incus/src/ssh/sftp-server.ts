@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import ssh2, { type Algorithms, type AuthContext, type Connection, type Session } from 'ssh2';
 import { messageOf } from '@incus/base/fault.js';
-import { acceptRepeatedServiceRequests, answerCloseOfUnusedSession } from './ssh2-corrections.js';
+import { acceptRepeatedServiceRequests, answerCloseOfUnusedSession, restoreClassName } from './ssh2-corrections.js';
 
 const AUTH_FAILURES_MAX = 6;
 
@@ -78,6 +78,7 @@ function serveConnection(client: Connection, socket: Socket, { login, connect, o
         backends.add(backend);
         backend.once('close', () => backends.delete(backend));
         const session = accept();
+        restoreClassName(session);
         answerCloseOfUnusedSession(client, session);
         relaySftp(session, backend);
       },

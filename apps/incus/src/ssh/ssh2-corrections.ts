@@ -1,4 +1,4 @@
-/** Two places where the server of ssh2 breaks common clients. Both use its private members, so the tests guard each upgrade of it. */
+/** Places where the server of ssh2 breaks common clients. They use its private members, so the tests guard each upgrade of it. */
 import type { Connection, Session } from 'ssh2';
 
 interface ConnectionInternals {
@@ -38,4 +38,9 @@ export function answerCloseOfUnusedSession(client: Connection, session: Session)
     protocol.channelClose(internals._chanInfo.outgoing.id);
     channels.remove(internals._chanInfo.incoming.id);
   });
+}
+
+/** ssh2 recognizes a session by the name of its class, which the bundler shortens. */
+export function restoreClassName(session: Session): void {
+  Object.defineProperty(session.constructor, 'name', { value: 'Session' });
 }

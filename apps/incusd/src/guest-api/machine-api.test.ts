@@ -12,12 +12,14 @@ let slice: DaemonSlice;
 beforeAll(async () => {
   slice = await DaemonSlice.start();
   await slice.addPool();
-  await done(slice.ask('POST', '/1.0/instances', { name: 'mine', source: { type: 'none' }, config: { 'user.foo': 'bar' } }));
+  await done(
+    slice.ask('POST', '/1.0/instances', { name: 'mine', type: 'virtual-machine', source: { type: 'none' }, config: { 'user.foo': 'bar' } }),
+  );
   await done(slice.ask('PUT', '/1.0/instances/mine/state', { action: 'start' }));
 });
 afterAll(() => slice.dispose());
 
-const driver = (): FakeDriver => slice.get(InstanceRuntime).driver('container') as FakeDriver;
+const driver = (): FakeDriver => slice.get(InstanceRuntime).driver('virtual-machine') as FakeDriver;
 const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
 
 /** As the agent of a guest does. */

@@ -37,7 +37,7 @@ test.each([
   { name: 'lvm', label: 'incus_pool,incus-ts:tank', backEnd: new LvmBackEnd('', {} as Copier) },
 ])('a pool on $name that is still ours stops the way back, and one that is only busy does not', async ({ name, label, backEnd }) => {
   const spec = { name: 'tank', driver: name, config: {}, path: join(folder, 'tank') };
-  const driver = { releasePool: () => backEnd.disown(spec).then(() => backEnd.unmount(spec)) } as unknown as StorageDriver;
+  const driver = { pools: { release: () => backEnd.disown(spec).then(() => backEnd.unmount(spec)) } } as unknown as StorageDriver;
   const told: string[] = [];
   const release = (): Promise<void> => releasePool({ driver, spec }, (line) => told.push(line));
   writeFileSync(LABEL, label);

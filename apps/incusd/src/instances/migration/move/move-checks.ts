@@ -33,7 +33,7 @@ export class MoveChecks {
     if (!isMoved || !this.runtime.isRunning(instance.id)) return;
     if (!post.live && target === '') throw invalid('Instance must be stopped to be moved statelessly');
     if (post.pool !== '' && post.live && instance.type === 'container')
-      throw invalid('Storage pool change supported only by virtual-machines');
+      throw invalid('Storage pool change supported only by virtual-machines. Stop the container first');
     if (post.project !== '') throw invalid('Instance must be stopped to be moved across projects');
     if (newName !== '') throw invalid('Instance must be stopped to change their names');
     if (!post.live) return;
