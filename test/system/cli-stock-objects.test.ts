@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { createHash, X509Certificate } from 'node:crypto';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -75,7 +74,6 @@ function play(client: Flavour, scenario: string): Played[] {
 
 (possible ? describe : describe.skip)('our commands about objects and the stock ones', () => {
   beforeAll(async () => {
-    execFileSync(process.execPath, ['tools/build/bundle-cli.mjs'], { cwd: ROOT });
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-objects-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli-objects' });
     const image = await makeFiles();

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
@@ -72,7 +71,6 @@ async function freePort(): Promise<number> {
 
 (possible ? describe : describe.skip)('our command line and the stock one', () => {
   beforeAll(async () => {
-    execFileSync(process.execPath, ['tools/build/bundle-cli.mjs'], { cwd: ROOT });
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli' });
     daemon.ok(['list'], { client: 'ours' }); // the hint of the first run
