@@ -107,5 +107,5 @@ part_container() {
 }
 
 for part in $PARTS; do "part_$part"; done
-[ "$(denials | grep -c 'profile="incus-')" = 0 ]
+if denials | grep 'profile="incus-'; then false; fi
 passed 'nothing was denied to QEMU or swtpm'

@@ -122,7 +122,7 @@ export async function vsockInMachine() {
  */
 export function apparmorInMachine(parts) {
   // Without /etc/apparmor the parser prints a warning before its version, and LXC takes it for missing.
-  const apparmor = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor', '/etc/apparmor.d'];
+  const apparmor = ['/usr/sbin/apparmor_parser', '/usr/bin/aa-exec', '/etc/apparmor', '/etc/apparmor.d', '/usr/share/apparmor-features'];
   const tools = [...apparmor, '/usr/bin/swtpm', '/usr/lib/x86_64-linux-gnu/swtpm'];
   return inMachine('apparmor.sh', `PARTS='${parts.join(' ') || 'devices pools container'}'`, {
     ...LEAN,
