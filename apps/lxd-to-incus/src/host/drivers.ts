@@ -24,10 +24,10 @@ export interface Drivers {
 
 export async function driversOf(settings: Settings, log: Log): Promise<Drivers> {
   // The drivers only validate here, and bring nothing up.
-  const nobody = { fingerprint: '' } as ServerCertificate;
+  const noCertificate = { fingerprint: '' } as ServerCertificate;
   return {
     storage: await storageDriversProvider.useFactory(settings, log),
-    networks: networkDriversProvider.useFactory(settings, nobody, { id: 1 } as ThisMember, log, {} as OvnSettings),
+    networks: networkDriversProvider.useFactory(settings, noCertificate, { id: 1 } as ThisMember, log, {} as OvnSettings),
     agentPath: settings.agentPath,
     checks: (view) => {
       const store = { readNow: <T>(work: (view: View) => T): T => work(view) } as unknown as Store;

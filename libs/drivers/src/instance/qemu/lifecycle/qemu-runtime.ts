@@ -69,7 +69,7 @@ export class QemuRuntime {
     if (this.host === undefined || this.host.reason !== '') this.host = await lookAtQemu(this.architecture);
     if (this.host.reason !== '') throw new Fault('invalid', this.host.reason);
     if (architecture !== this.host.architecture)
-      throw new Fault('invalid', `Virtual vms for ${architecture} cannot run on a ${this.host.architecture} server`);
+      throw new Fault('invalid', `Virtual machines for ${architecture} cannot run on a ${this.host.architecture} server`);
     return this.host;
   }
 
