@@ -143,7 +143,7 @@ onBtrfs('containers on btrfs', () => {
     }
     expect(subvolumes()).toContain('containers-snapshots/c4/nested/rootfs/inner');
     for (const name of ['c3', 'c4', 'c5', 'c6']) daemon.ok(['delete', '--force', name]);
-    expect(subvolumes().filter((path) => /\/c[3-6]/.test(path))).toEqual([]);
+    expect(subvolumes().filter((path) => /\/c[3-6](\/|$)/.test(path))).toEqual([]);
     daemon.ok(['storage', 'delete', 'd1']);
   });
 

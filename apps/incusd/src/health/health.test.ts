@@ -44,8 +44,10 @@ test('an instance that was never stopped and does not run is reported until it i
   await slice.store.transaction(async (tx) =>
     patchInstanceConfig(tx, findInstance(tx, 'shop', 'web')?.id ?? 0, { 'volatile.last_state.power': 'RUNNING' }),
   );
-  await until(async () => (await found('instance')).length > 0, 5000, 'the finding');
-  expect(await found('instance')).toEqual(['Instance "web" in project "shop" should run, but is stopped | incus start web --project shop']);
+  // A busy instance is not judged, and the change has its backup.yaml written in the background.
+  let findings: string[] = [];
+  await until(async () => (findings = await found('instance')).length > 0, 5000, 'the finding');
+  expect(findings).toEqual(['Instance "web" in project "shop" should run, but is stopped | incus start web --project shop']);
   await done('PUT', '/1.0/instances/web/state?project=shop', { action: 'start' });
   expect(await found('instance')).toEqual([]);
   await done('PUT', '/1.0/instances/web/state?project=shop', { action: 'stop', force: true });
