@@ -72,7 +72,7 @@ if (sections.includes('many'))
   await onCluster('ours', { members: Number(flags.members), spares: 0, program: OURS }, async (group) => {
     report.many(await manyMembers(group, Number(flags.instances)));
   });
-if (sections.includes('upgrade')) report.upgraded(await upgradeUnderLoad());
+if (sections.includes('upgrade')) await upgradeUnderLoad().then((result) => report.upgraded(result), failed('upgrade'));
 report.finish(!flags['no-write'] && SECTIONS.every((section) => sections.includes(section)));
 
 /** The stock one where it is there. */
@@ -91,12 +91,18 @@ async function onCluster(name: string, options: DaemonGroupOptions, measure: (gr
     group = await DaemonGroup.start(options);
     await measure(group);
   } catch (error) {
-    // The rest was measured, and is worth telling.
-    report.missing(`${name}: ${messageOf(error)}`);
-    process.exitCode = 1;
+    failed(name)(error);
   } finally {
     await group?.dispose();
   }
+}
+
+/** The other sections are still reported. */
+function failed(name: string): (error: unknown) => void {
+  return (error) => {
+    report.missing(`${name}: ${messageOf(error)}`);
+    process.exitCode = 1;
+  };
 }
 
 /** What was given up once is not tried again. */

@@ -23,7 +23,7 @@ export async function runBundled(entry) {
       format: 'esm',
       target: 'node20',
       conditions: ['source'],
-      external: ['esbuild', 'ws', 'better-sqlite3', 'typeorm', '@grpc/grpc-js', 'oidc-provider'],
+      external: ['esbuild', 'ws', 'better-sqlite3', 'typeorm', '@grpc/grpc-js', 'oidc-provider', 'playwright-core'],
       logLevel: 'error',
     });
     const child = spawn(process.execPath, [outfile, ...process.argv.slice(2)], { stdio: 'inherit', cwd: root });
