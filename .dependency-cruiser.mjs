@@ -9,6 +9,7 @@ const may = {
   'libs/cluster': ['libs/base', 'proto/generated'],
   'libs/db': ['libs/base', 'libs/api', 'libs/cluster/src/ports'],
   'apps/incus': ['libs/base', 'libs/api', 'libs/client'],
+  'apps/console': ['libs/base', 'libs/api', 'libs/client'],
   'apps/incusd': ['libs', 'proto/generated'],
   'apps/lxd-to-incus': ['libs', 'apps/incusd'],
   'test/conformance': ['libs/base', 'libs/api', 'libs/client', 'test/fixtures'],
@@ -18,6 +19,8 @@ const may = {
  * Files that lie directly in such a directory are its contracts or put its parts together, and have no place in the order.
  */
 const orders = {
+  'apps/console/src': 'text api ui editor charts pages shell styles',
+  'apps/console/src/pages': 'login instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
     instances profiles projects server certificates identity audit cluster guest-api evacuation healing health support
@@ -97,8 +100,8 @@ export default {
     })),
     {
       severity: 'error',
-      name: 'base and api import nothing from Node',
-      from: { path: '^libs/(base|api|scheduler|cluster/src/raft)/', pathNot: '[.]test[.]ts$' },
+      name: 'base, api and the console import nothing from Node',
+      from: { path: '^(libs/(base|api|scheduler|cluster/src/raft)|apps/console)/', pathNot: '[.]test[.]ts$' },
       to: { dependencyTypes: ['core'] },
     },
     {
@@ -134,7 +137,13 @@ export default {
     },
     { severity: 'error', name: 'no cycles', from: {}, to: { circular: true } },
     // The examples use the library as others do: packed and installed, as their test does it.
-    { severity: 'error', name: 'no unresolved imports', from: { pathNot: '^libs/client/examples/' }, to: { couldNotResolve: true } },
+    {
+      severity: 'error',
+      name: 'no unresolved imports',
+      from: { pathNot: '^libs/client/examples/' },
+      // That package has a `source` condition, as ours do, but does not ship the files that it names.
+      to: { couldNotResolve: true, pathNot: '^react-aria-components$' },
+    },
   ],
   options: {
     tsPreCompilationDeps: 'specify',
@@ -143,7 +152,7 @@ export default {
     enhancedResolveOptions: {
       exportsFields: ['exports'],
       conditionNames: ['source', 'import', 'types', 'default'],
-      extensions: ['.ts', '.js', '.mjs', '.json'],
+      extensions: ['.ts', '.tsx', '.js', '.mjs', '.json'],
     },
   },
 };

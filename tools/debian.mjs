@@ -54,6 +54,8 @@ export const TEST_PACKAGES = [
   'bzip2',
   'lz4',
   'prometheus',
+  // For the web console. Ubuntu has Chromium only as a snap: there its tests run if a browser is installed.
+  ...(/^ID=debian$/m.test(osRelease()) ? ['chromium'] : []),
   ...['etcd-server', 'etcd-client'],
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],
@@ -63,7 +65,11 @@ export const TEST_PACKAGES = [
 
 export const isRoot = () => process.getuid?.() === 0;
 export const isDebian = () => existsSync('/etc/debian_version') && spawnSync('apt-get', ['--version']).status === 0;
-const codename = () => /VERSION_CODENAME=(\w+)/.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? '';
+const codename = () => /VERSION_CODENAME=(\w+)/.exec(osRelease())?.[1] ?? '';
+
+function osRelease() {
+  return existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '';
+}
 
 /** @param {readonly string[]} names */
 export function missingPackages(names) {

@@ -13,10 +13,19 @@ const root = join(import.meta.dirname, '../..');
 /** The client may not import these. Every other package counts as its input, so a new library needs no entry here. */
 const SERVER_PACKAGES = ['apps/incusd', 'apps/lxd-to-incus', 'libs/cluster', 'libs/db', 'libs/drivers', 'libs/scheduler'];
 const COMMON_INPUTS = ['bin', 'tools/build', 'package.json', 'package-lock.json', 'node_modules/.package-lock.json', 'tsconfig.base.json'];
-const packages = ['apps', 'libs'].flatMap((parent) => readdirSync(join(root, parent)).map((name) => `${parent}/${name}`));
+const CONSOLE = 'apps/console';
+const packages = ['apps', 'libs']
+  .flatMap((parent) => readdirSync(join(root, parent)).map((name) => `${parent}/${name}`))
+  .filter((path) => path !== CONSOLE);
 const clientPackages = packages.filter((path) => !SERVER_PACKAGES.includes(path));
 
 const BUNDLES = [
+  {
+    name: 'web console',
+    script: 'bundle-console.mjs',
+    inputs: [CONSOLE, 'libs/base', 'libs/api', 'libs/client'],
+    outputs: [`${CONSOLE}/dist/site/index.html`],
+  },
   {
     name: 'command line',
     script: 'bundle-cli.mjs',

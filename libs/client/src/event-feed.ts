@@ -2,6 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Event, EventLifecycle, EventLogging, EventType } from '@incus/api/server/event.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { ApiError, EventsLostError } from './api-error.js';
+import { EventPosition } from './event-position.js';
 import type { IncusClient } from './incus-client.js';
 import type { WebSocketConnection } from './websocket.js';
 
@@ -59,7 +60,7 @@ export async function* eventFeed<T extends EventType = DefaultEventType>(
 ): AsyncGenerator<EventOf<T>, void, undefined> {
   const { signal } = options;
   const types: readonly EventType[] = options.types ?? DEFAULT_TYPES;
-  const position = new Position(options.since);
+  const position = new EventPosition(options.since);
   const cannotLose = types.includes('lifecycle') && options.allowGaps !== true;
   let retryMs = 0;
   while (!signal?.aborted) {
@@ -91,7 +92,7 @@ export async function* eventFeed<T extends EventType = DefaultEventType>(
 
 const isLost = (error: unknown): error is ApiError => error instanceof ApiError && error.code === 'precondition';
 
-async function connect(client: IncusClient, options: FeedOptions, position: Position): Promise<WebSocketConnection> {
+async function connect(client: IncusClient, options: FeedOptions, position: EventPosition): Promise<WebSocketConnection> {
   const query = { ...client.eventQuery(options), since: position.resumeFrom, resumes: 'true' };
   return client.websocket('/1.0/events', query, {
     onHeaders: (headers) => {
@@ -99,47 +100,6 @@ async function connect(client: IncusClient, options: FeedOptions, position: Posi
       if (typeof begin === 'string') position.startAt(Number(begin));
     },
   });
-}
-
-/** How much of the history has been told. */
-class Position {
-  /** Everything up to here is known, whatever was heard. */
-  private floor: number | undefined;
-  private revision: number | undefined;
-  /** What was heard of the newest revision, which may have more: the connection can break between two events of one change. */
-  private readonly seen = new Set<string>();
-
-  constructor(since: number | undefined) {
-    this.floor = since;
-  }
-
-  /** Undefined: the server does not count, or nothing can be resumed. */
-  get resumeFrom(): number | undefined {
-    if (this.revision === undefined || this.floor === undefined) return this.floor;
-    return Math.max(this.revision - 1, this.floor);
-  }
-
-  startAt(revision: number): void {
-    this.floor ??= revision;
-  }
-
-  forget(): void {
-    this.floor = undefined;
-    this.revision = undefined;
-    this.seen.clear();
-  }
-
-  isNew({ revision }: Event, text: string): boolean {
-    // What changed nothing in the database is told while it happens, and never again.
-    if (revision === undefined) return true;
-    // A member that is behind what we know, and does not wait until it is there, tells it all again.
-    if (revision <= (this.floor ?? 0) || revision < (this.revision ?? 0)) return false;
-    if (revision !== this.revision) this.seen.clear();
-    this.revision = revision;
-    if (this.seen.has(text)) return false;
-    this.seen.add(text);
-    return true;
-  }
 }
 
 /** The text messages of a websocket until it closes or the signal says so. */

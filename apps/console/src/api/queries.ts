@@ -1,0 +1,64 @@
+import { keepPreviousData, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { ApiError, hasStatus } from '@incus/client/api-error.js';
+import type { Versioned } from '@incus/client/calls.js';
+import { client } from './client.js';
+
+export const SERVER_KEY = ['server'] as const;
+const RETRIES = 2;
+
+export const queryClient: QueryClient = new QueryClient({
+  queryCache: new QueryCache({
+    onError(error, { queryKey }) {
+      // The login may have ended. The server's reply about itself says so, and then the login page takes over.
+      if (queryKey[0] !== SERVER_KEY[0] && (hasStatus(error, 401) || hasStatus(error, 403)))
+        void queryClient.invalidateQueries({ queryKey: SERVER_KEY }, { cancelRefetch: false });
+    },
+  }),
+  defaultOptions: {
+    // The server may be on this computer, so requests go out even when the browser believes that it is offline.
+    queries: {
+      networkMode: 'always',
+      staleTime: 1000,
+      retry: (count, error) => count < RETRIES && (!(error instanceof ApiError) || error.code === 'unavailable'),
+    },
+    mutations: { networkMode: 'always' },
+  },
+});
+
+export interface ReadOptions {
+  /** Also reads again at this interval, for what changes without an event. */
+  readonly everyMs?: number | undefined;
+  /** `events`, the default: read again after every lifecycle event. `actions`: only after the user's own changes. `never`: constant. */
+  readonly refresh?: 'events' | 'actions' | 'never' | undefined;
+  /** Shows the last reply while that of a new URL loads. */
+  readonly keepsPrevious?: boolean | undefined;
+  /** Without a majority, takes the member's own copy instead of failing. */
+  readonly allowsStale?: boolean | undefined;
+}
+
+function queryOf<T>(url: string | undefined, { everyMs, refresh = 'events', keepsPrevious, allowsStale }: ReadOptions) {
+  return {
+    queryKey: ['api', url],
+    queryFn: ({ signal }: { signal: AbortSignal }) => client[allowsStale ? 'getEvenIfStale' : 'get']<T>(url ?? '', { signal }),
+    enabled: url !== undefined,
+    refetchInterval: everyMs,
+    meta: { refresh },
+    ...(refresh === 'never' ? { staleTime: Infinity } : {}),
+    ...(keepsPrevious ? { placeholderData: keepPreviousData } : {}),
+  };
+}
+
+const valueOf = <T>({ value }: Versioned<T>): T => value;
+
+/** Reads a URL of the API and keeps it current. @param url Undefined: do not ask. */
+export const useApi = <T>(url: string | undefined, options: ReadOptions = {}): UseQueryResult<T> =>
+  useQuery({ ...queryOf<T>(url, options), select: valueOf });
+
+/** The same with the ETag, for an object that will be written back. */
+export const useVersioned = <T>(url: string | undefined, options: ReadOptions = {}): UseQueryResult<Versioned<T>> =>
+  useQuery(queryOf<T>(url, options));
+
+/** Reads again what is on the screen, and marks the rest as stale. */
+export function refreshQueries(cause: 'events' | 'actions'): Promise<void> {
+  return queryClient.invalidateQueries({ predicate: ({ meta }) => meta?.['refresh'] === 'events' || meta?.['refresh'] === cause });
+}

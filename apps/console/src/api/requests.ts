@@ -1,0 +1,94 @@
+import { useMutation } from '@tanstack/react-query';
+import type { Operation } from '@incus/api/server/operation.js';
+import type { Envelope } from '@incus/api/values/envelope.js';
+import { ApiError, ConnectError, hasStatus } from '@incus/client/api-error.js';
+import { envelopeOf } from '@incus/client/fetch-client.js';
+import { formatBytes, messageOf } from '../text/format.js';
+import { client, loginHeaders } from './client.js';
+import { refreshQueries } from './queries.js';
+
+/** Receives a line about how far the work has come. */
+export type Progress = (text: string) => void;
+
+interface RequestOptions {
+  readonly etag?: string | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly onProgress?: Progress | undefined;
+}
+
+/** After a change, a slow list does not keep the dialog open for longer than this. */
+const REFRESH_WAITED_MS = 1500;
+
+/**
+ * Sends a change, and waits for its operation if it starts a task.
+ * @returns The content of the reply, or the operation: ended for a task, as it began for tokens and websockets.
+ */
+export async function request<T = unknown>(method: string, url: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
+  try {
+    const { envelope } = await client.call(method, url, { body, etag: options.etag, headers: options.headers });
+    return (await outcomeOf(envelope, options.onProgress)) as T;
+  } catch (error) {
+    if (!(error instanceof ConnectError)) throw error;
+    throw new ConnectError('The server does not answer. The change may have been made: check before you repeat it', { cause: error });
+  }
+}
+
+/** As {@link request}, with a file as the body. `fetch` cannot report the progress of an upload. */
+export async function upload<T = Operation>(url: string, file: Blob, { headers, onProgress }: RequestOptions = {}): Promise<T> {
+  const transfer = new XMLHttpRequest();
+  await new Promise((resolve, reject) => {
+    transfer.open('POST', url);
+    for (const [name, value] of Object.entries({ 'content-type': 'application/octet-stream', ...loginHeaders(), ...headers }))
+      transfer.setRequestHeader(name, value);
+    transfer.upload.addEventListener('progress', ({ loaded }) =>
+      onProgress?.(`Uploading ${formatBytes(loaded)} of ${formatBytes(file.size)}`),
+    );
+    transfer.addEventListener('load', resolve);
+    transfer.addEventListener('error', () => reject(new ConnectError('The upload was interrupted')));
+    transfer.send(file);
+  });
+  return (await outcomeOf(envelopeOf(transfer.status, transfer.responseText), onProgress)) as T;
+}
+
+async function outcomeOf({ type, metadata }: Envelope, onProgress: Progress | undefined): Promise<unknown> {
+  const operation = metadata as Operation;
+  if (type !== 'async' || operation.class !== 'task') return metadata;
+  return client.wait(operation, { onProgress: (state) => onProgress?.(progressOf(state)) });
+}
+
+export function progressOf({ description, metadata }: Operation): string {
+  const detail = Object.entries(metadata ?? {}).find(([key, value]) => key.endsWith('_progress') && typeof value === 'string');
+  return detail === undefined ? description : `${description}: ${String(detail[1])}`;
+}
+
+/** Whether the object was changed after it was read. An operation reports that only in its text. */
+export const isConflict = (error: unknown): boolean => hasStatus(error, 412) || messageOf(error).startsWith("ETag doesn't match");
+
+/**
+ * Reads an object, and writes back what `change` makes of it. For changes that are safe to apply to whatever the object is now,
+ * such as adding an entry. `change` throws if it finds something that the user has not seen.
+ */
+export async function update<T>(url: string, change: (current: T) => object): Promise<void> {
+  const { value, etag } = await client.get<T>(url);
+  try {
+    await request('PUT', url, change(value), { etag });
+  } catch (error) {
+    throw isConflict(error) ? new ApiError(412, 'Somebody else changed it at the same moment. Nothing was saved; try again') : error;
+  }
+}
+
+export interface Action<Input> {
+  readonly run: (input: Input) => void;
+  readonly isBusy: boolean;
+  readonly error: Error | null;
+  readonly reset: () => void;
+}
+
+/** Runs a change for a button or form, and then refreshes the screen. Show `error` next to that button. */
+export function useAction<Input = void>(work: (input: Input) => Promise<unknown>): Action<Input> {
+  const { mutate, isPending, error, reset } = useMutation({
+    mutationFn: (input: Input) => work(input),
+    onSettled: () => Promise.race([refreshQueries('actions'), new Promise((resolve) => setTimeout(resolve, REFRESH_WAITED_MS))]),
+  });
+  return { run: mutate, isBusy: isPending, error, reset };
+}

@@ -1,0 +1,37 @@
+import type { MetadataConfigGroup, MetadataConfigKey, MetadataConfiguration } from '@incus/api/server/metadata.js';
+import { useApi } from '../api/queries.js';
+
+export interface ConfigKey extends MetadataConfigKey {
+  readonly name: string;
+  readonly group: string;
+}
+
+/** Which keys of `/1.0/metadata/configuration` a form offers. */
+export interface KeySource {
+  /** Such as `instance`, `server`, `network_bridge` or `devices`. */
+  readonly entity: string;
+  /** Only this group of the entity. */
+  readonly group?: string | undefined;
+  /** Leaves out the keys that only the other type of instance has. */
+  readonly instanceType?: string | undefined;
+}
+
+export const useConfigMetadata = () => useApi<MetadataConfiguration>('/1.0/metadata/configuration', { refresh: 'never' });
+
+export function keysOf({ configs }: MetadataConfiguration, { entity, group: only, instanceType }: KeySource): ConfigKey[] {
+  const other = { container: 'virtual machine', 'virtual-machine': 'container' }[instanceType ?? ''];
+  const groups: [string, MetadataConfigGroup][] = Object.entries(configs[entity] ?? {});
+  return groups
+    .filter(([group]) => group !== 'volatile' && (only === undefined || group === only))
+    .flatMap(([group, { keys }]) => keys.flatMap((entry) => Object.entries(entry).map(([name, key]) => ({ ...key, name, group }))))
+    .filter(({ condition }) => other === undefined || condition !== other);
+}
+
+/** `user.*` and `logging.NAME.types` stand for many keys. */
+export const isPattern = (name: string): boolean => /\*|(^|\.)[A-Z]+(\.|$)/.test(name);
+
+/** The description of a key, which may be that of a pattern. */
+export function describedBy(keys: readonly ConfigKey[], name: string): ConfigKey | undefined {
+  const matches = (pattern: string): boolean => new RegExp(`^${pattern.replaceAll('.', '\\.').replace(/\*|[A-Z]+/g, '.+')}$`).test(name);
+  return keys.find((key) => key.name === name) ?? keys.find((key) => isPattern(key.name) && matches(key.name));
+}

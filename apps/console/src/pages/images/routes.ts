@@ -1,0 +1,3 @@
+import type { PageRoute } from '../../api/location.js';
+
+export const routes: readonly PageRoute[] = [];

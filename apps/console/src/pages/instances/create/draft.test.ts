@@ -1,0 +1,33 @@
+import { expect, test } from '@jest/globals';
+import { checkDraft, commandsOf, type Draft, EMPTY_DRAFT, requestOf, sizeOf } from './draft.js';
+
+const INHERITED = { disk: { type: 'disk', path: '/', pool: 'fast' }, lan: { type: 'nic', name: 'eth7', network: 'br0' } };
+
+test.each([
+  ['2', '2GiB'],
+  ['0,5', '512MiB'],
+  ['512 MiB', '512MiB'],
+  ['50%', '50%'],
+  ['', ''],
+])('the size %j is sent as %j', (typed, sent) => expect(sizeOf(typed)).toBe(sent));
+
+test("a size and a network override the profile's devices instead of adding new ones", () => {
+  expect(requestOf({ ...EMPTY_DRAFT, diskSize: '20', network: 'br1' }, INHERITED).devices).toEqual({
+    disk: { type: 'disk', path: '/', pool: 'fast', size: '20GiB' },
+    lan: { type: 'nic', name: 'eth7', network: 'br1' },
+  });
+});
+
+test('SSH keys stay text in the cloud-init document, and a private key is refused', () => {
+  const { config } = requestOf({ ...EMPTY_DRAFT, sshKey: 'ssh-ed25519 A a: "b" #c\r\n\r\nssh-rsa B\n' }, {});
+  expect(config).toEqual({ 'cloud-init.vendor-data': '#cloud-config\nssh_authorized_keys: ["ssh-ed25519 A a: \\"b\\" #c","ssh-rsa B"]\n' });
+  expect(() => checkDraft({ ...EMPTY_DRAFT, sshKey: '-----BEGIN OPENSSH PRIVATE KEY-----' })).toThrow('private SSH key');
+});
+
+test('the commands for an ISO upload it to the member of the VM', () => {
+  const draft: Draft = { ...EMPTY_DRAFT, name: 'win', origin: 'iso', file: { name: 'Win 11.iso' } };
+  expect(commandsOf(draft, INHERITED, 'lab', 'm2')).toEqual([
+    "incus storage volume import fast 'Win 11.iso' Win-11 --type=iso --project=lab --target=m2",
+    `incus launch --empty win --vm --project=lab --target=m2 <<'EOF'\ndevices:\n  "installer": {"type":"disk","pool":"fast","source":"Win-11","boot.priority":"10"}\nEOF`,
+  ]);
+});

@@ -1,0 +1,149 @@
+import type { InstanceSource, InstancesPost } from '@incus/api/instances/instance.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { assignments, flag, incus, projectFlag, withInput, withoutEmpty } from '../../../text/commands.js';
+
+/** An image on this server or in the catalog. */
+export interface ImageChoice {
+  /** How the command line names it. */
+  readonly reference: string;
+  readonly source: Partial<InstanceSource>;
+  readonly title: string;
+  readonly detail: string;
+  readonly type: string;
+  readonly size: number;
+  readonly isLocal: boolean;
+  /** False if the image is known to ignore cloud-init keys. */
+  readonly hasCloudInit: boolean;
+}
+
+/** The state of the form. Empty fields leave the choice to the profiles or the server. */
+export interface Draft {
+  readonly name: string;
+  readonly origin: 'container' | 'vm' | 'iso' | 'disk';
+  readonly image: ImageChoice | undefined;
+  /** An ISO or a disk to upload. */
+  readonly file: Pick<File, 'name'> | undefined;
+  /** An ISO volume that is already in a pool. */
+  readonly iso: { readonly pool: string; readonly name: string; readonly location: string } | undefined;
+  readonly cpus: string;
+  readonly memory: string;
+  readonly diskSize: string;
+  readonly pool: string;
+  readonly network: string;
+  readonly profiles: readonly string[];
+  readonly sshKey: string;
+  readonly userData: string;
+  /** A member, or `@GROUP`. */
+  readonly target: string;
+  readonly start: boolean;
+}
+
+export const EMPTY_DRAFT: Draft = {
+  name: '',
+  origin: 'container',
+  image: undefined,
+  file: undefined,
+  iso: undefined,
+  cpus: '',
+  memory: '',
+  diskSize: '',
+  pool: '',
+  network: '',
+  profiles: ['default'],
+  sshKey: '',
+  userData: '',
+  target: '',
+  start: true,
+};
+
+/** A bare number is GiB, as the form says. The API would read it as bytes. */
+export function sizeOf(text: string): string {
+  const size = text.replaceAll(' ', '');
+  if (!/^\d+([.,]\d+)?$/.test(size)) return size;
+  return /^\d+$/.test(size) ? `${size}GiB` : `${Math.round(Number(size.replace(',', '.')) * 1024)}MiB`;
+}
+
+export const rootOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
+  Object.entries(devices).find(([, { type, path }]) => type === 'disk' && path === '/');
+
+export const nicOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
+  Object.entries(devices).find(([, { type }]) => type === 'nic');
+
+/** The volume that an uploaded ISO becomes. */
+export const isoNameOf = (fileName: string): string =>
+  fileName
+    .replace(/\.iso$/i, '')
+    .replace(/[^\w.-]+/g, '-')
+    .slice(0, 60)
+    .replace(/^[.-]+|[.-]+$/g, '') || 'installer';
+
+/** @param inherited The devices of the chosen profiles. */
+export const poolOf = (draft: Draft, inherited: DevicesMap): string => draft.pool || (rootOf(inherited)?.[1]['pool'] ?? '');
+
+function devicesOf(draft: Draft, inherited: DevicesMap): DevicesMap {
+  const [rootName, root] = rootOf(inherited) ?? ['root', { type: 'disk', path: '/' }];
+  const ownRoot = withoutEmpty({ pool: draft.pool, size: sizeOf(draft.diskSize) });
+  const [nicName, nic] = nicOf(inherited) ?? ['eth0', { name: 'eth0' }];
+  const iso = draft.file ? { pool: poolOf(draft, inherited), name: isoNameOf(draft.file.name) } : draft.iso;
+  return {
+    ...(Object.keys(ownRoot).length > 0 && { [rootName]: { ...root, ...ownRoot } }),
+    ...(draft.network !== '' && { [nicName]: withoutEmpty({ type: 'nic', name: nic['name'], network: draft.network }) }),
+    ...(draft.origin === 'iso' && iso && { installer: { type: 'disk', pool: iso.pool, source: iso.name, 'boot.priority': '10' } }),
+  };
+}
+
+function configOf({ origin, cpus, memory, sshKey, userData }: Draft): ConfigMap {
+  const keys = sshKey
+    .split('\n')
+    .map((line) => line.trim())
+    .filter(Boolean);
+  const limits = { 'limits.cpu': cpus.trim(), 'limits.memory': sizeOf(memory) };
+  if (origin === 'iso') return withoutEmpty(limits);
+  return withoutEmpty({
+    ...limits,
+    'cloud-init.user-data': userData.trim() && userData,
+    // Vendor data, so that the user's own document stays as it was typed. JSON is YAML.
+    'cloud-init.vendor-data': keys.length > 0 ? `#cloud-config\nssh_authorized_keys: ${JSON.stringify(keys)}\n` : '',
+  });
+}
+
+/** @throws Error for what must not be sent */
+export function checkDraft({ sshKey, origin }: Draft): void {
+  if (origin !== 'iso' && sshKey.includes('PRIVATE KEY'))
+    throw new Error('That is a private SSH key. Paste the public one, from the file that ends in .pub');
+}
+
+export type NewInstance = Partial<Omit<InstancesPost, 'source'>> & { readonly source: Partial<InstanceSource> };
+
+/** The request. For a disk that has yet to be uploaded, the source is `none`. */
+export const requestOf = (draft: Draft, inherited: DevicesMap): NewInstance => ({
+  name: draft.name.trim(),
+  type: draft.origin === 'container' ? 'container' : 'virtual-machine',
+  source: draft.image ? { type: 'image', ...draft.image.source } : { type: 'none' },
+  profiles: [...draft.profiles],
+  config: configOf(draft),
+  devices: devicesOf(draft, inherited),
+});
+
+/** @param target Also the member that the console chose for an upload. */
+export function commandsOf(draft: Draft, inherited: DevicesMap, project: string, target: string): string[] {
+  const { name, config = {}, devices = {} } = requestOf(draft, inherited);
+  const { origin, file, profiles } = draft;
+  const uploaded = file && isoNameOf(file.name);
+  const common = [projectFlag(project), flag('target', target)];
+  const upload =
+    origin === 'iso'
+      ? file && incus('storage', 'volume', 'import', poolOf(draft, inherited), file.name, uploaded, '--type=iso', common)
+      : file && incus('image', 'import', file.name, flag('alias', uploaded), projectFlag(project));
+  const create = incus(
+    draft.start ? 'launch' : 'create',
+    origin === 'iso' ? '--empty' : (draft.image?.reference ?? uploaded ?? 'IMAGE'),
+    name || undefined,
+    origin !== 'container' && '--vm',
+    profiles.length === 0 ? '--no-profiles' : profiles.join() !== 'default' && profiles.map((profile) => flag('profile', profile)),
+    assignments(config).flatMap((entry) => ['-c', entry]),
+    common,
+  );
+  const lines = Object.entries(devices).map(([device, options]) => `  ${JSON.stringify(device)}: ${JSON.stringify(options)}`);
+  return [...(upload ? [upload] : []), lines.length === 0 ? create : withInput(create, ['devices:', ...lines].join('\n'))];
+}

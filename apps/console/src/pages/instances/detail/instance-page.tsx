@@ -1,0 +1,173 @@
+import { Copy, Disc3, MoveRight, Pencil, SquareTerminal, Trash2 } from 'lucide-react';
+import { lazy, type ReactNode, Suspense, useState } from 'react';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { useNavigate, usePathParameters } from '../../../api/location.js';
+import { useApi } from '../../../api/queries.js';
+import { request, useAction } from '../../../api/requests.js';
+import { type May, useMay, useSession } from '../../../api/session.js';
+import { incus, projectFlag } from '../../../text/commands.js';
+import { typeName } from '../../../text/format.js';
+import { Button, ButtonLink } from '../../../ui/button.js';
+import { openDialog, RenameDialog } from '../../../ui/dialog.js';
+import { Menu } from '../../../ui/menu.js';
+import { Empty, Loaded, Loading, Problem } from '../../../ui/notice.js';
+import { Card, Page, Tabs } from '../../../ui/page.js';
+import { Badge, Status } from '../../../ui/values.js';
+import { ConfirmDelete, ConfirmStop, needsConfirmation } from '../confirmations.js';
+import { instancePage, instanceUrl, isRunning, POWER, power, type PowerAction } from '../power.js';
+import { BackupsTab } from './backups-tab.js';
+import { FilesTab } from './files-tab.js';
+import { LogsTab } from './logs-tab.js';
+import { OverviewTab } from './overview-tab.js';
+import { SnapshotsTab } from './snapshots-tab.js';
+import type { TabProps } from './tab.js';
+import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
+
+const ConfigurationTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).ConfigurationTab }));
+const DevicesTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).DevicesTab }));
+const TerminalTab = lazy(async () => ({ default: (await import('./terminal-tab.js')).TerminalTab }));
+const ScreenTab = lazy(async () => ({ default: (await import('./screen-tab.js')).ScreenTab }));
+
+const PARENT = { title: 'Instances', to: '/instances' };
+
+const tabsOf = ({ type }: Instance, may: May) => [
+  { id: '', title: 'Overview', Content: OverviewTab },
+  { id: 'terminal', title: 'Terminal', isHidden: !may('instance', 'can_exec') && !may('instance', 'can_access_console') },
+  { id: 'screen', title: 'Screen', Content: ScreenTab, isHidden: type !== 'virtual-machine' || !may('instance', 'can_access_console') },
+  { id: 'configuration', title: 'Configuration', Content: ConfigurationTab },
+  { id: 'devices', title: 'Devices', Content: DevicesTab },
+  { id: 'snapshots', title: 'Snapshots', Content: SnapshotsTab },
+  { id: 'backups', title: 'Backups', Content: BackupsTab },
+  { id: 'files', title: 'Files', Content: FilesTab, isHidden: !may('instance', 'can_access_files') },
+  { id: 'logs', title: 'Logs', Content: LogsTab },
+];
+
+export function InstancePage(): ReactNode {
+  const { name, tab } = usePathParameters('name', 'tab');
+  const { project } = useSession();
+  const query = useApi<Instance>(instanceUrl({ project, name }), { everyMs: 15_000 });
+  const may = useMay(`instance/${name}`);
+  if (query.data !== undefined) return <Loaded query={query}>{(instance) => <Shown instance={instance} may={may} tab={tab} />}</Loaded>;
+  return (
+    <Page title={name} parent={PARENT}>
+      <Loaded query={query}>{() => null}</Loaded>
+    </Page>
+  );
+}
+
+function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): ReactNode {
+  const tabs = tabsOf(instance, may);
+  const current = tabs.find(({ id, isHidden }) => id === tab && !isHidden);
+  // A shell lives on while the user looks at other tabs.
+  const [hasTerminal, setHasTerminal] = useState(false);
+  if (current?.id === 'terminal' && !hasTerminal) setHasTerminal(true);
+  const [pending, setPending] = useState<PowerAction>();
+  const action = useAction((kind: PowerAction) => power(instance, kind));
+  const run = (kind: PowerAction): void => {
+    if (needsConfirmation(kind, [instance])) return openDialog(<ConfirmStop action={kind} instances={[instance]} />);
+    setPending(kind);
+    action.run(kind);
+  };
+  const offered = (...kinds: readonly PowerAction[]): PowerAction[] =>
+    kinds.filter((kind) => may('instance', 'can_update_state') && kind.appliesTo(instance));
+  const actions = (
+    <>
+      {offered(POWER.start, POWER.resume, POWER.restart, POWER.stop).map((kind) => (
+        <Button
+          key={kind.label}
+          icon={kind.icon}
+          tone={isRunning(instance) ? undefined : 'primary'}
+          isBusy={action.isBusy && pending === kind}
+          onClick={() => run(kind)}
+        >
+          {kind.label}
+        </Button>
+      ))}
+      {isRunning(instance) && tab === '' && may('instance', 'can_exec') && (
+        <ButtonLink to={instancePage(instance, 'terminal')} tone="primary" icon={SquareTerminal}>
+          Open terminal
+        </ButtonLink>
+      )}
+      <MoreActions instance={instance} may={may} power={offered(POWER.pause, POWER.kill)} onPower={run} />
+    </>
+  );
+  const badges = (
+    <>
+      <Badge>{typeName(instance.type)}</Badge>
+      {instance.ephemeral && <Badge tone="warning">Ephemeral</Badge>}
+      <Status status={instance.status} />
+    </>
+  );
+  return (
+    <Page title={instance.name} parent={PARENT} badges={badges} description={instance.description} actions={actions}>
+      <Problem
+        error={action.error}
+        action={
+          <Button isSmall onClick={action.reset}>
+            Dismiss
+          </Button>
+        }
+      />
+      <Tabs base={instancePage(instance)} current={tab} tabs={tabs} />
+      <Suspense fallback={<Loading />}>
+        {current?.Content && <current.Content instance={instance} may={may} />}
+        {current === undefined && (
+          <Card>
+            <Empty title="This page is not available for this instance, or with your role" />
+          </Card>
+        )}
+      </Suspense>
+      <Suspense fallback={<Loading />}>
+        {hasTerminal && <TerminalTab instance={instance} may={may} isHidden={tab !== 'terminal'} />}
+      </Suspense>
+    </Page>
+  );
+}
+
+function MoreActions({
+  instance,
+  may,
+  power: kinds,
+  onPower,
+}: TabProps & { readonly power: readonly PowerAction[]; readonly onPower: (kind: PowerAction) => void }): ReactNode {
+  const navigate = useNavigate();
+  const { name, project } = instance;
+  const canEdit = may('instance', 'can_edit');
+  const rename = (
+    <RenameDialog
+      name={name}
+      command={(newName) => incus('rename', name, newName, projectFlag(project))}
+      onRename={async (newName) => {
+        await request('POST', instanceUrl(instance), { name: newName });
+        navigate(instancePage({ project, name: newName }));
+      }}
+    />
+  );
+  return (
+    <Menu
+      label="More actions"
+      className="button icon-only"
+      entries={[
+        ...kinds.map((kind) => ({ label: kind.label, icon: kind.icon, onAction: () => onPower(kind) })),
+        canEdit && { label: 'Move', icon: MoveRight, onAction: () => openDialog(<MoveInstance instance={instance} />) },
+        may('project', 'can_create_instances') && {
+          label: 'Copy',
+          icon: Copy,
+          onAction: () => openDialog(<CopyInstance instance={instance} />),
+        },
+        canEdit && { label: 'Rename', icon: Pencil, onAction: () => openDialog(rename) },
+        may('project', 'can_create_images') && {
+          label: 'Publish as an image',
+          icon: Disc3,
+          onAction: () => openDialog(<PublishInstance instance={instance} />),
+        },
+        canEdit && {
+          label: 'Delete',
+          icon: Trash2,
+          isDanger: true,
+          onAction: () => openDialog(<ConfirmDelete instances={[instance]} onDeleted={() => navigate('/instances')} />),
+        },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,57 @@
+import { Pause, Play, Power, RotateCw, Square, type LucideIcon } from 'lucide-react';
+import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
+import { appendQuery, path, type Query } from '@incus/client/calls.js';
+import type { InstanceName } from '../../api/instance-summaries.js';
+import { request } from '../../api/requests.js';
+
+/** What the actions need to know of an instance. */
+export interface InstanceHead extends InstanceName {
+  readonly status: string;
+  readonly ephemeral: boolean;
+}
+
+/** @param rest Such as `/state`, already escaped. */
+export const instanceUrl = ({ project, name }: InstanceName, rest = '', query: Query = {}): string =>
+  appendQuery(`${path`/1.0/instances/${name}`}${rest}`, { ...query, project });
+
+export const instancePage = ({ project, name }: InstanceName, tab = ''): string =>
+  appendQuery(`${path`/instances/${name}`}${tab && `/${tab}`}`, { project });
+
+export const isRunning = ({ status }: Pick<InstanceHead, 'status'>): boolean => status === 'Running' || status === 'Ready';
+
+export interface PowerAction {
+  readonly label: string;
+  readonly icon: LucideIcon;
+  readonly appliesTo: (instance: InstanceHead) => boolean;
+  readonly body: Partial<InstanceStatePut>;
+  /** The arguments of `incus` before the names. */
+  readonly words: readonly string[];
+}
+
+/** As long as the command line waits for a clean shutdown: without limit. Force stop ends the wait. */
+const CLEANLY = { timeout: -1 };
+
+export const POWER = {
+  start: { label: 'Start', icon: Play, appliesTo: ({ status }) => status === 'Stopped', body: { action: 'start' }, words: ['start'] },
+  resume: { label: 'Resume', icon: Play, appliesTo: ({ status }) => status === 'Frozen', body: { action: 'unfreeze' }, words: ['resume'] },
+  restart: { label: 'Restart', icon: RotateCw, appliesTo: isRunning, body: { action: 'restart', ...CLEANLY }, words: ['restart'] },
+  stop: { label: 'Stop', icon: Square, appliesTo: isRunning, body: { action: 'stop', ...CLEANLY }, words: ['stop'] },
+  pause: { label: 'Pause', icon: Pause, appliesTo: isRunning, body: { action: 'freeze' }, words: ['pause'] },
+  kill: {
+    label: 'Force stop',
+    icon: Power,
+    appliesTo: ({ status }) => status !== 'Stopped',
+    body: { action: 'stop', force: true },
+    words: ['stop', '--force'],
+  },
+} satisfies Record<string, PowerAction>;
+
+export const power = (instance: InstanceName, { body }: PowerAction): Promise<unknown> =>
+  request('PUT', instanceUrl(instance, '/state'), body);
+
+export async function deleteInstance(instance: InstanceHead): Promise<void> {
+  const isStopped = instance.status === 'Stopped';
+  if (!isStopped) await power(instance, POWER.kill);
+  // The server deletes an ephemeral instance when it stops.
+  if (isStopped || !instance.ephemeral) await request('DELETE', instanceUrl(instance));
+}

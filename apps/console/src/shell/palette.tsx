@@ -1,0 +1,59 @@
+import { Search } from 'lucide-react';
+import { type ReactNode, useMemo, useState } from 'react';
+import { Autocomplete, Dialog, Input, Menu, MenuItem, Modal, ModalOverlay, TextField } from 'react-aria-components';
+import { useNavigate } from '../api/location.js';
+import { matcherOf } from '../text/search.js';
+import { type Found, useFindable } from './findable.js';
+
+const SHOWN_MAX = 30;
+
+/** Finds any object or page by its name. */
+export function Palette({ onClose }: { readonly onClose: () => void }): ReactNode {
+  const [query, setQuery] = useState('');
+  const navigate = useNavigate();
+  const everything = useFindable();
+  const shown = useMemo(() => bestOf(everything, query), [everything, query]);
+  return (
+    <ModalOverlay className="overlay" isOpen isDismissable onOpenChange={onClose}>
+      <Modal className="modal palette">
+        <Dialog className="dialog" aria-label="Find anything">
+          <Autocomplete inputValue={query} onInputChange={setQuery}>
+            <TextField className="palette-field" aria-label="Name of an object or page" autoFocus>
+              <Search aria-hidden />
+              <Input placeholder="Find an instance, image, network, volume or page" spellCheck={false} />
+            </TextField>
+            <Menu
+              className="menu"
+              aria-label="Results"
+              renderEmptyState={() => <p className="palette-empty muted">Nothing has this name.</p>}
+            >
+              {shown.map(({ kind, name, to, project }) => (
+                <MenuItem
+                  key={`${kind} ${to} ${name}`}
+                  id={`${kind} ${to} ${name}`}
+                  className="menu-item"
+                  textValue={name}
+                  onAction={() => {
+                    onClose();
+                    navigate(to);
+                  }}
+                >
+                  <span className="grow">{name}</span>
+                  <span className="muted">{project === undefined ? kind : `${kind} in ${project}`}</span>
+                </MenuItem>
+              ))}
+            </Menu>
+          </Autocomplete>
+        </Dialog>
+      </Modal>
+    </ModalOverlay>
+  );
+}
+
+/** The exact name comes first, then names that begin with the query. */
+function bestOf(everything: readonly Found[], query: string): Found[] {
+  const [matches, typed] = [matcherOf(query), query.trim().toLowerCase()];
+  const rankOf = ({ name }: Found): number => (name.toLowerCase() === typed ? 0 : name.toLowerCase().startsWith(typed) ? 1 : 2);
+  const found = everything.filter(({ name, kind, also = '' }) => matches(`${name} ${kind} ${also}`.toLowerCase()));
+  return [0, 1, 2].flatMap((rank) => found.filter((one) => rankOf(one) === rank)).slice(0, SHOWN_MAX);
+}

@@ -1,0 +1,156 @@
+import { X } from 'lucide-react';
+import { type FormEvent, Fragment, type ReactElement, type ReactNode, useState } from 'react';
+import { Dialog as AriaDialog, Heading, Modal, ModalOverlay } from 'react-aria-components';
+import { Cell, useCell } from '../api/cell.js';
+import { type Progress, useAction } from '../api/requests.js';
+import { Button } from './button.js';
+import { EqualCommand } from './command.js';
+import { TextField } from './fields.js';
+import { Problem } from './notice.js';
+
+const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement } | undefined>(undefined);
+let lastId = 0;
+
+/** Shows a dialog instead of the current one: `openDialog(<RenameInstance … />)`. */
+export const openDialog = (dialog: ReactElement): void => shown.set({ id: ++lastId, dialog });
+export const closeDialog = (): void => shown.set(undefined);
+
+export function DialogHost(): ReactNode {
+  const current = useCell(shown);
+  return current && <Fragment key={current.id}>{current.dialog}</Fragment>;
+}
+
+interface DialogProps {
+  readonly title: string;
+  readonly isWide?: boolean | undefined;
+  readonly children: ReactNode;
+}
+
+function Frame({ title, isWide, isLocked, children }: DialogProps & { readonly isLocked?: boolean }): ReactNode {
+  return (
+    <ModalOverlay className="overlay" isOpen isKeyboardDismissDisabled={isLocked} onOpenChange={closeDialog}>
+      <Modal className={isWide ? 'modal wide' : 'modal'}>
+        <AriaDialog className="dialog">
+          <div className="dialog-head">
+            <Heading slot="title">{title}</Heading>
+            <Button tone="quiet" isSmall icon={X} aria-label="Close" disabled={isLocked} onClick={closeDialog} />
+          </div>
+          {children}
+        </AriaDialog>
+      </Modal>
+    </ModalOverlay>
+  );
+}
+
+/** A dialog that only shows something. */
+export function Dialog({ children, ...frame }: DialogProps): ReactNode {
+  return (
+    <Frame {...frame}>
+      <div className="dialog-body">{children}</div>
+      <div className="dialog-foot">
+        <Button onClick={closeDialog}>Done</Button>
+      </div>
+    </Frame>
+  );
+}
+
+export interface FormDialogProps extends DialogProps {
+  readonly submitLabel: string;
+  /** The equal `incus` command lines. */
+  readonly command: string | readonly string[];
+  /** Its error is shown in the dialog. On success the dialog closes, unless this opened another one. */
+  readonly onSubmit: (onProgress: Progress) => Promise<unknown>;
+  readonly isDanger?: boolean;
+  /** Besides what the browser checks by `required` and `pattern`. */
+  readonly isIncomplete?: boolean;
+}
+
+export function FormDialog({ submitLabel, command, onSubmit, isDanger, isIncomplete, children, ...frame }: FormDialogProps): ReactNode {
+  const [progress, setProgress] = useState('');
+  const action = useAction(async () => {
+    const own = shown.get();
+    setProgress('');
+    await onSubmit(setProgress);
+    if (shown.get() === own) closeDialog();
+  });
+  const submit = (event: FormEvent): void => {
+    event.preventDefault();
+    if (!action.isBusy && !isIncomplete) action.run();
+  };
+  return (
+    // It stays open while the server works, because an error would have no place otherwise.
+    <Frame {...frame} isLocked={action.isBusy}>
+      <form onSubmit={submit}>
+        <div className="dialog-body">
+          {children}
+          <EqualCommand command={command} />
+        </div>
+        {action.error && (
+          <div className="dialog-problem">
+            <Problem error={action.error} />
+          </div>
+        )}
+        <div className="dialog-foot">
+          <span className="progress muted" role="status">
+            {action.isBusy && progress}
+          </span>
+          <Button disabled={action.isBusy} onClick={closeDialog}>
+            Cancel
+          </Button>
+          <Button type="submit" tone={isDanger ? 'danger' : 'primary'} isBusy={action.isBusy} disabled={isIncomplete}>
+            {submitLabel}
+          </Button>
+        </div>
+      </form>
+    </Frame>
+  );
+}
+
+interface ConfirmDialogProps extends Omit<FormDialogProps, 'children' | 'isDanger'> {
+  /** What will be lost, one thing each. Entries that are false are left out. */
+  readonly loses: readonly ReactNode[];
+  /** For the loss of data: a word that the user must type, usually the name. */
+  readonly typed?: string | undefined;
+  readonly children?: ReactNode;
+}
+
+/** Asks before a destructive action, and names what will be lost. */
+export function ConfirmDialog({ loses, typed, isIncomplete, children, ...form }: ConfirmDialogProps): ReactNode {
+  const [answer, setAnswer] = useState('');
+  return (
+    <FormDialog {...form} isDanger isIncomplete={isIncomplete || (typed !== undefined && answer.trim() !== typed)}>
+      <div className="losses">
+        <p>You will lose:</p>
+        <ul>
+          {loses.filter(Boolean).map((loss, index) => (
+            <li key={index}>{loss}</li>
+          ))}
+        </ul>
+      </div>
+      {children}
+      {typed !== undefined && <TextField label={`Type ${typed} to confirm`} value={answer} onChange={setAnswer} autoFocus />}
+    </FormDialog>
+  );
+}
+
+interface RenameDialogProps {
+  readonly name: string;
+  readonly command: (newName: string) => string;
+  readonly onRename: (newName: string) => Promise<unknown>;
+}
+
+export function RenameDialog({ name, command, onRename }: RenameDialogProps): ReactNode {
+  const [newName, setNewName] = useState(name);
+  const wanted = newName.trim();
+  return (
+    <FormDialog
+      title={`Rename ${name}`}
+      submitLabel="Rename"
+      command={command(wanted)}
+      isIncomplete={wanted === name}
+      onSubmit={() => onRename(wanted)}
+    >
+      <TextField label="New name" value={newName} onChange={setNewName} required autoFocus />
+    </FormDialog>
+  );
+}

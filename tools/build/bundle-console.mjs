@@ -1,0 +1,35 @@
+/** Builds the web console into `apps/console/dist/site`, with a Brotli and a gzip copy of each text file for the daemon to serve. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
+import { build } from 'vite';
+
+const root = join(import.meta.dirname, '../..');
+const site = join(root, 'apps/console/dist/site');
+/** Level 11 saves 8 % more and takes ten times as long. */
+const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
+
+await build({
+  configFile: false,
+  root: join(root, 'apps/console'),
+  base: '/ui/',
+  logLevel: 'warn',
+  resolve: { alias: [{ find: /^@incus\/([a-z]+)\/(.+)\.js$/, replacement: join(root, 'libs/$1/src/$2.ts') }] },
+  build: {
+    outDir: site,
+    emptyOutDir: true,
+    target: 'es2023',
+    // The content security policy allows no fonts in `data:` URLs.
+    assetsInlineLimit: 0,
+    modulePreload: { polyfill: false },
+    reportCompressedSize: false,
+    chunkSizeWarningLimit: 800,
+    rolldownOptions: { checks: { moduleLevelDirective: false } },
+  },
+});
+
+for (const name of readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((path) => /\.(html|js|css|svg)$/.test(path))) {
+  const content = readFileSync(join(site, name));
+  writeFileSync(join(site, `${name}.br`), brotliCompressSync(content, BROTLI));
+  writeFileSync(join(site, `${name}.gz`), gzipSync(content, { level: 9 }));
+}
