@@ -24,7 +24,7 @@ const orders = {
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
     instances profiles projects server certificates identity audit cluster guest-api evacuation healing health support
-    metrics cluster-log metadata`,
+    metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',

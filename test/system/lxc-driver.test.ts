@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { readsUsage } from '@incus/drivers/instance/capabilities/usage-reading.js';
 import { inspectProcess } from '@incus/drivers/host/detached.js';
 import { closeProcessBroker } from '@incus/drivers/host/process.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
@@ -55,6 +56,9 @@ when('containers on LXC', () => {
       expect(state).toMatchObject({ pid: handle.pid, processes: 1, network: { lo: { type: 'loopback', mtu: 65_536 } } });
       expect(state.memory.usage).toBeGreaterThan(0);
       expect(state.cpu.usage).toBeGreaterThan(0);
+      const usage = readsUsage(bed.driver) ? await bed.driver.readUsage(spec, true) : undefined;
+      expect(usage?.cpuSeconds).toBeCloseTo(state.cpu.usage / 1e9, 0);
+      expect(usage?.memoryBytes).toBeGreaterThan(0);
       expect(Math.abs(Date.parse(state.started_at) - Date.now())).toBeLessThan(60_000);
     });
 

@@ -152,6 +152,10 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     const figures = (await driver.measure([{ spec, handle, filesystems: [] }])).get(spec.id);
     expect(figures?.cpus).toBe(2);
     expect(figures?.memoryBytes['MemTotal']).toBeGreaterThan(150 * 2 ** 20);
+    const usage = await driver.readUsage(spec, true);
+    expect(usage?.cpuSeconds).toBeGreaterThan(0);
+    expect(usage?.memoryBytes).toBeGreaterThan(0);
+    expect(usage?.sentBytes?.size).toBe(spec.nics.length);
   });
 
   test('files go in and out, and programs in the guest ask their host', async () => {

@@ -37,6 +37,7 @@ import { ResourcesModule } from './server/resources.module.js';
 import { ServerModule } from './server/server.module.js';
 import { StorageModule } from './storage/storage.module.js';
 import { SupportModule } from './support/support.module.js';
+import { UsageHistoryModule } from './usage-history/usage-history.module.js';
 import { VolumesModule } from './volumes/volumes.module.js';
 import { WarningsModule } from './warnings/warnings.module.js';
 import { WebPagesModule } from './web-pages/web-pages.module.js';
@@ -113,6 +114,7 @@ export const FEATURES = [
   PublishModule,
   GuestApiModule,
   MetricsModule,
+  UsageHistoryModule,
   ClusterModule,
   EvacuationModule,
   HealingModule,

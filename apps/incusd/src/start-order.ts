@@ -55,6 +55,8 @@ import { PoolMounts } from './storage/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
 import { VolumeRecovery } from './storage/volume-recovery.js';
 import { VolumeBackupKind } from './storage/volume-backups/volume-backup-kind.js';
+import { UsageRecorder } from './usage-history/usage-recorder.js';
+import { UsageSweeper } from './usage-history/usage-sweeper.js';
 import { HostWarnings } from './warnings/host-warnings.js';
 import { WarningsService } from './warnings/warnings.service.js';
 import { VolumeSnapshotKind } from './storage/volume-snapshots/volume-snapshot-kind.js';
@@ -169,6 +171,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     // Apart from its stop: it resolves the warnings of earlier runs that no step above has raised again.
     { start: () => warnings.start() },
     nest.get(DiskWatch),
+    nest.get(UsageSweeper),
+    nest.get(UsageRecorder),
 
     // The steps below stop while the API is still served.
     {

@@ -1,5 +1,6 @@
 import type { Certificate, CertificatesPost } from '@incus/api/access/certificate.js';
 import type { EventType } from '@incus/api/server/event.js';
+import type { UsageHistory, UsageRange } from '@incus/api/host/usage.js';
 import type { Network, NetworksPost } from '@incus/api/networks/network.js';
 import type { Profile, ProfilesPost } from '@incus/api/projects/profile.js';
 import type { Project, ProjectsPost } from '@incus/api/projects/project.js';
@@ -52,6 +53,12 @@ export class Incus {
   /** What the server says of itself: version, extensions, configuration. */
   async server(options?: CallSignal): Promise<Server> {
     return (await this.client.get<Server>('/1.0', options)).value;
+  }
+
+  /** CPU, memory, disk and network of the server over the last hour, day, month or year. onMember() chooses a member. */
+  async usage(range: UsageRange = 'hour', options?: CallSignal): Promise<UsageHistory> {
+    await this.client.requireExtension('x_usage_history');
+    return (await this.client.get<UsageHistory>('/1.0/x-usage/server', { ...options, query: { range } })).value;
   }
 
   /** What happens on the server, from now on and across interruptions, until the loop is left: see eventFeed(). */

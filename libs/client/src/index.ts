@@ -38,3 +38,4 @@ export type { Profile } from '@incus/api/projects/profile.js';
 export type { Project } from '@incus/api/projects/project.js';
 export type { Server } from '@incus/api/server/server.js';
 export type { StoragePool } from '@incus/api/storage/storage-pool.js';
+export type { UsageHistory, UsageRange, UsageSeries } from '@incus/api/host/usage.js';

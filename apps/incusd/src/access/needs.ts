@@ -57,6 +57,13 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'instances':
       if (isList && method === 'POST') return create('can_create_instances', undefined);
       return { entitlement: ofInstance(path.slice(2), reads, isList), type: 'instance', name, isList, isFiltered: isList };
+    case 'x-instances':
+    case 'x-instance-glances':
+      return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
+    case 'x-usage':
+      if (!reads) return EVERYTHING;
+      // The load of a server over time shows what other tenants do.
+      return name === 'instances' ? { entitlement: 'can_view', type: 'instance', name: path[2] ?? '' } : ofServer('can_view_sensitive');
     case 'profiles':
       return owned('profile', 'can_create_profiles', { name, isList, reads, feature: 'profiles', isInherited: true, isFiltered: isList });
     case 'images':

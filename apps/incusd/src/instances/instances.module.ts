@@ -1,6 +1,8 @@
 import { Inject, Module } from '@nestjs/common';
 import { NetworkAclsModule } from '../networks/acls/network-acls.module.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
+import { InstanceSummariesController } from './listing/instance-summaries.controller.js';
+import { InstanceSummaries } from './listing/instance-summaries.service.js';
 import { InstanceDevices } from './devices/instance-devices.js';
 import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { InstanceRenameService } from './update/instance-rename.service.js';
@@ -151,6 +153,7 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     RecoverController,
     RemoteInstancesController,
     InstancesController,
+    InstanceSummariesController,
     InstanceCreateController,
     InstanceUpdateController,
     InstanceAccessController,
@@ -265,6 +268,7 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     InstanceAutostart,
     InstanceRuntime,
     InstanceStateService,
+    InstanceSummaries,
     InstanceTemplates,
     InstancesService,
     InstanceSnapshotKind,
@@ -304,6 +308,8 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     InstanceRecovery,
     InstanceRuntime,
     InstancesService,
+    InstanceStateService,
+    InstanceSummaries,
     PlacementFacts,
     PlacementScriptlet,
     ProfileUsers.token,

@@ -3,6 +3,8 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { StatusCode } from '@incus/api/values/envelope.js';
 import { configMap, devicesMap, integer, text } from '@incus/api/values/go-json.schema.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import type { InstanceGlance } from '@incus/api/instances/instance-summary.js';
+import { USAGE_RANGES, type UsageHistory } from '@incus/api/host/usage.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { HostCpu, RunningCpu } from '@incus/drivers/instance/capabilities/cpu-features.js';
 import type { ApplyFailure } from './apply-failures.js';
@@ -24,6 +26,8 @@ export interface RemoteInstance {
   /** When it was asked for. */
   readonly state: InstanceState | null;
 }
+
+export type RemoteGlance = Omit<InstanceGlance, 'name' | 'project'>;
 
 /** What a member reports about CPUs. */
 export interface CpuReport {
@@ -170,6 +174,22 @@ export const INTERNAL_CALLS = {
     path: '/internal/cluster/instances',
     request: z.object({ ids: z.array(integer), with_state: z.boolean() }),
     reply: json<Readonly<Record<string, RemoteInstance>>>(),
+    isRepeatable: true,
+  },
+  /** By id, for those that run there. */
+  glances: {
+    method: 'POST',
+    path: '/internal/cluster/instances/glances',
+    request: z.object({ ids: z.array(integer) }),
+    reply: json<Readonly<Record<string, RemoteGlance>>>(),
+    isRepeatable: true,
+  },
+  /** The part of an instance's history that the member has recorded. */
+  usage: {
+    method: 'POST',
+    path: '/internal/cluster/instances/usage',
+    request: z.object({ id: integer, created_at: text, range: z.enum(USAGE_RANGES), end_ms: integer }),
+    reply: json<UsageHistory>(),
     isRepeatable: true,
   },
   cpus: {

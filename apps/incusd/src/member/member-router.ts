@@ -29,7 +29,7 @@ const NOT_PASSED_ON = new Set([
 const DEFINED_ANYWHERE = new Set(['storage-pools', 'networks']);
 
 /** The server itself (no name) and its collections that each member answers for itself. */
-const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-doctor', 'x-upgrade']);
+const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-doctor', 'x-upgrade', 'x-usage']);
 
 /**
  * Passes requests on to the member they are about: the owner of an instance, the one that runs an operation, the one that
@@ -88,7 +88,8 @@ export class MemberRouter {
 
   /** Alone it has nobody to ask, but what is meant for another member it must not do itself. @throws Fault `not-found` */
   private refuseTarget(target: string, collection: string, name: string | undefined): void {
-    const hasMembers = name === undefined || collection === 'x-upgrade' ? OF_A_MEMBER.has(collection) : DEFINED_ANYWHERE.has(collection);
+    const isOfServer = name === undefined || collection === 'x-upgrade' || (collection === 'x-usage' && name === 'server');
+    const hasMembers = isOfServer ? OF_A_MEMBER.has(collection) : DEFINED_ANYWHERE.has(collection);
     if (target !== '' && target !== this.thisMember.name && hasMembers) throw notFound('Cluster member not found');
   }
 

@@ -81,7 +81,7 @@ const isWhole = (log: Log): boolean => {
 };
 
 /** Until the next round of a pace, in milliseconds: the next multiple of it, but not the one that is being served. */
-function untilNext(paceMs: number): number {
+export function untilNext(paceMs: number): number {
   const restMs = paceMs - (performance.now() % paceMs);
   return restMs < paceMs / 10 ? restMs + paceMs : restMs;
 }

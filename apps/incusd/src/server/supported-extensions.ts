@@ -493,6 +493,10 @@ const OWN: readonly string[] = [
   'x_doctor',
   // `/1.0/x-operations`: operations that have ended.
   'x_operation_history',
+  // `/1.0/x-instances` and `/1.0/x-instance-glances`: short forms of instances, for long tables.
+  'x_instance_summaries',
+  // `/1.0/x-usage`: CPU, memory, disk and network of instances and servers, for up to a year.
+  'x_usage_history',
   // `/1.0/x-health`: what is wrong with the cluster or server, and how to fix it.
   'x_health',
   // `/1.0/x-support-bundle`: logs and state of all members, without secrets.

@@ -11,6 +11,7 @@ import type {
 import type { InstanceConsolePost } from '@incus/api/instances/instance-console.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { InstanceAction, InstanceState } from '@incus/api/instances/instance-state.js';
+import type { UsageHistory, UsageRange } from '@incus/api/host/usage.js';
 import { ApiError, OperationError } from '../api-error.js';
 import type { ConsoleSession } from '../console-session.js';
 import type { ExecSession, ExecStreams } from '../exec-session.js';
@@ -64,6 +65,12 @@ export class Instances extends Listing<Instance, (typeof WRITABLE)[number]> {
   /** Addresses, processes, memory and the like. */
   async state(name: string, options?: CallSignal): Promise<InstanceState> {
     return (await this.client.get<InstanceState>(`${this.urlOf(name)}/state`, options)).value;
+  }
+
+  /** Its CPU, memory, disk and network over the last hour, day, month or year. */
+  async usage(name: string, range: UsageRange = 'hour', options?: CallSignal): Promise<UsageHistory> {
+    await this.client.requireExtension('x_usage_history');
+    return (await this.client.get<UsageHistory>(path`/1.0/x-usage/instances/${name}`, { ...options, query: { range } })).value;
   }
 
   /** Makes an instance and starts it. */

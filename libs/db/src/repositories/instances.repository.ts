@@ -15,6 +15,7 @@ export { expand } from './instance-expansion.js';
 /** Numbers of instance types in the `type` column, as Incus has them. */
 const TYPES = ['container', 'virtual-machine'] as const;
 export type InstanceTypeName = (typeof TYPES)[number];
+export const instanceTypeOf = (column: number): InstanceTypeName => TYPES[column] ?? 'container';
 
 export interface InstanceRecord {
   readonly id: number;
@@ -85,7 +86,7 @@ function record(row: InstanceRow, profileOf: (id: number) => ProfileParts): Inst
     id: row.id,
     project: row.project,
     name: row.name,
-    type: TYPES[row.type] ?? 'container',
+    type: instanceTypeOf(row.type),
     nodeId: row.nodeId,
     location: row.location,
     architecture: row.architecture,
@@ -154,7 +155,7 @@ function text(row: InstanceRow, layer: ProfileLayer): InstanceText {
   const devices = hasDevices ? parseDevices(row.devices) : {};
   return {
     row,
-    type: TYPES[row.type] ?? 'container',
+    type: instanceTypeOf(row.type),
     devices: hasDevices ? JSON.stringify(devices) : row.devices,
     profiles: layer.names,
     expandedConfig: hasKeys(layer.config) ? JSON.stringify(layered([layer.config, parseConfig(row.config)])) : row.config,

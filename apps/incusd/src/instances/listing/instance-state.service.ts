@@ -28,14 +28,18 @@ export class InstanceStateService {
   ) {}
 
   async state(instance: InstanceRecord): Promise<InstanceState> {
-    const state = await this.measure(instance);
+    const state = await this.measure(instance, await this.disk(instance));
     const problem = this.problems.textOf(instance.id);
     return problem === undefined ? state : { ...state, x_problem: problem };
   }
 
-  private async measure(instance: InstanceRecord): Promise<InstanceState> {
+  /** Does not ask the pool, which may start a program. */
+  withoutDisk(instance: InstanceRecord): Promise<InstanceState> {
+    return this.measure(instance, {});
+  }
+
+  private async measure(instance: InstanceRecord, disk: InstanceState['disk']): Promise<InstanceState> {
     const { status, code } = this.runtime.status(instance);
-    const disk = await this.disk(instance);
     const handle = this.runtime.handle(instance.id);
     const startedAtMs = this.runtime.startedAtMs(instance.id);
     const idle = {

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import type { RemoteInstance } from '../../member/internal-calls.js';
+import type { RemoteInstance, RequestOf } from '../../member/internal-calls.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
@@ -10,7 +10,7 @@ import { Log } from '../../log.js';
 const BUDGET_MS = 4_000;
 
 /** The state shown for an instance whose member does not answer. */
-const UNKNOWN: RemoteInstance = { status: STATUS_NAMES[StatusCode.Error], code: StatusCode.Error, state: null };
+export const UNANSWERED: RemoteInstance = { status: STATUS_NAMES[StatusCode.Error], code: StatusCode.Error, state: null };
 
 /** Gets the state of other members' instances. All members are queried in parallel, with a timeout. */
 @Injectable()
@@ -25,24 +25,34 @@ export class RemoteInstances {
   async ask(
     instances: readonly { readonly id: number; readonly nodeId: number }[],
     withState: boolean,
+    timeoutMs = BUDGET_MS,
   ): Promise<ReadonlyMap<number, RemoteInstance>> {
     const found = new Map<number, RemoteInstance>();
     const foreign = instances.filter((instance) => instance.nodeId !== this.thisMember.id);
     if (foreign.length === 0) return found;
-    for (const { id } of foreign) found.set(id, UNKNOWN);
+    for (const { id } of foreign) found.set(id, UNANSWERED);
     const byNode = new Map<number, number[]>();
-    for (const { id, nodeId } of foreign) byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), id]);
+    for (const { id, nodeId } of foreign) {
+      const ids = byNode.get(nodeId) ?? [];
+      ids.push(id);
+      byNode.set(nodeId, ids);
+    }
     const asked = this.peers.reachable().flatMap((node) => {
       const ids = byNode.get(node.id);
-      return ids === undefined ? [] : [this.askOne(node, ids, withState, found)];
+      return ids === undefined ? [] : [this.askOne(node, { ids, with_state: withState }, timeoutMs, found)];
     });
     await Promise.all(asked);
     return found;
   }
 
-  private async askOne(node: NodeRecord, ids: number[], withState: boolean, found: Map<number, RemoteInstance>): Promise<void> {
+  private async askOne(
+    node: NodeRecord,
+    request: RequestOf<'instances'>,
+    timeoutMs: number,
+    found: Map<number, RemoteInstance>,
+  ): Promise<void> {
     try {
-      const told = await this.peers.call(node, 'instances', { ids, with_state: withState }, { timeoutMs: BUDGET_MS });
+      const told = await this.peers.call(node, 'instances', request, { timeoutMs });
       for (const [id, instance] of Object.entries(told)) found.set(Number(id), instance);
     } catch (error) {
       this.log.warn({ err: error, member: node.name }, 'could not get instance states from a member');

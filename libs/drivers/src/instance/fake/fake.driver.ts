@@ -5,10 +5,13 @@ import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
 import type { Guest, GuestConnecting, GuestEvent, GuestRecognizing, GuestServing } from '../capabilities/guest-connections.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { UsageReader } from '../capabilities/usage-reading.js';
+import type { UsageReading } from '../../host/usage-counters.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { InstanceSpec, InstanceType } from '../spec/instance-spec.js';
 import { duplexPair } from '../../sftp/duplex-pair.js';
 import { runCommand } from './fake-commands.js';
+import { fakeUsage } from './fake-usage.js';
 import { MemoryTree } from '../../sftp/memory-tree.js';
 import { MemorySftpServer } from '../../sftp/sftp-server.js';
 import { StandIns } from './stand-ins.js';
@@ -25,6 +28,7 @@ export type FakeStep =
   | 'unfreeze'
   | 'state'
   | 'measure'
+  | 'readUsage'
   | 'update'
   | 'exec'
   | 'openConsole'
@@ -57,7 +61,7 @@ const SIGKILL = 9;
  * most tests and a daemon without root. Exec knows a handful of commands; files live in memory until the instance is
  * forgotten.
  */
-export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, GuestConnecting {
+export class FakeDriver implements InstanceDriver, Measuring, UsageReader, GuestRecognizing, GuestConnecting {
   readonly type: InstanceType;
   /** The last spec each instance was started or updated with, for tests to look at. */
   readonly specs = new Map<string, InstanceSpec>();
@@ -260,6 +264,12 @@ export class FakeDriver implements InstanceDriver, Measuring, GuestRecognizing, 
     });
     const running = instances.filter(({ spec }) => this.running.has(spec.key));
     return new Map(running.map((instance) => [instance.spec.id, figures(instance)]));
+  }
+
+  async readUsage(spec: InstanceSpec): Promise<UsageReading | undefined> {
+    await this.step('readUsage');
+    const instance = this.running.get(spec.key);
+    return instance === undefined ? undefined : fakeUsage(spec, Math.max(0, Date.now() - Date.parse(instance.startedAt)) / 1000);
   }
 
   guestOf(): Guest | undefined {

@@ -31,6 +31,8 @@ import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { UsageReader } from '../capabilities/usage-reading.js';
+import { PhysicalDevices, type UsageReading } from '../../host/usage-counters.js';
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
@@ -58,6 +60,7 @@ import { changedSettings, type CgroupSetting } from './lxc-limits.js';
 import { filesOf, startContainer, startErrors, type LxcPaths } from './lxc-start.js';
 import { figuresOf, filesystemsOf, measuredFiles, readHostFigures } from './lxc-figures.js';
 import { cpuState, figureFiles, memoryState, networkState, processCount, startedAt } from './lxc-state.js';
+import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 import { requireFreeHostNames } from '../nics/host-names.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
 import { readRunRecord, type RunRecord } from '../run-record.js';
@@ -82,12 +85,13 @@ const GROUPS_POLL_MS = 5;
  * 2. A container has stopped when its monitor exits, which the agent watches. The stop hook only reports how it stopped.
  * 3. A PID is never used without the start time of its process.
  */
-export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, GuestRecognizing {
+export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, UsageReader, GuestRecognizing {
   readonly type = 'container';
   private facts: HostFacts | undefined;
   private events: DriverEvents | undefined;
   private readonly running = new Map<string, RunningContainer>();
   private readonly fileServers = new Set<Helper>();
+  private readonly physical = new PhysicalDevices();
   private readonly agent: SidecarAgent;
   private readonly hooks: HookSocket;
   private readonly proxies: Proxies;
@@ -277,6 +281,14 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       }),
     );
     return new Map(measured.filter((entry) => entry !== undefined));
+  }
+
+  async readUsage({ key, nics }: ContainerSpec): Promise<UsageReading | undefined> {
+    const container = this.running.get(key);
+    if (container === undefined) return undefined;
+    const { record, groups } = container;
+    const reading = { ...cgroupUsage(this.host().cgroups, groups, this.physical), ...containerTraffic(record.init.pid, nics) };
+    return isRunning(record.init) ? reading : undefined;
   }
 
   guestOf(connection: Socket): Guest | undefined {

@@ -59,6 +59,8 @@ export interface GuestAgents {
   openFiles(spec: VmSpec): Promise<Duplex>;
   /** What only the guest knows: processes, addresses, memory in use, its operating system. */
   state(spec: VmSpec): Promise<Pick<InstanceState, 'memory' | 'network' | 'processes' | 'os_info'>>;
+  /** The memory in use, as in {@link state}. For questions in the background: the answer must be short and quick. */
+  memoryBytes(spec: VmSpec): Promise<number>;
   figures(spec: VmSpec): Promise<InstanceFigures>;
   /** Tells programs in the guest of a change; the agent mounts a shared directory that was added. */
   notify(spec: VmSpec, event: GuestEvent): Promise<void>;

@@ -14,6 +14,9 @@ import type { GraphicalConsole } from '../capabilities/graphical-console.js';
 import type { GuestConnecting, GuestEvent, GuestServing } from '../capabilities/guest-connections.js';
 import type { LiveConnect, LiveMoving, LiveOrder, LocalCopyOrder } from '../capabilities/live-migration.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import type { UsageReader } from '../capabilities/usage-reading.js';
+import { isRunning } from '../../host/detached.js';
+import type { UsageReading } from '../../host/usage-counters.js';
 import type { MemoryDumping } from '../capabilities/memory-dump.js';
 import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
@@ -30,6 +33,7 @@ import { memoryOf, requireEnoughMemory, unreleasedMemory } from './hardware/vm-m
 import { filesOf, type QemuPaths, reasonIn } from './process/vm-start.js';
 import { hostFigures } from './process/vm-metrics.js';
 import { hostState, namedForHost, type SeenVm } from './process/vm-state.js';
+import { GuestMemory, processUsage } from './process/vm-usage.js';
 import { liveObstacle } from './migration/live-obstacle.js';
 import { STANDING_STILL, statusOf } from './process/vm-status.js';
 import { dumpMemory } from './process/memory-dump.js';
@@ -61,12 +65,22 @@ const SECOND_PRESS_MS = 500;
  * 3. A guest that reboots does so within its QEMU, unless something was changed that needs a new one.
  */
 export class QemuDriver
-  implements InstanceDriver<VmSpec>, GraphicalConsole, GuestConnecting, Measuring, StateKeeping, LiveMoving, MemoryDumping, GuestWatching
+  implements
+    InstanceDriver<VmSpec>,
+    GraphicalConsole,
+    GuestConnecting,
+    Measuring,
+    UsageReader,
+    StateKeeping,
+    LiveMoving,
+    MemoryDumping,
+    GuestWatching
 {
   readonly type = 'virtual-machine';
   readonly nvram = nvramFile;
   readonly nbd: NbdAccess;
   private readonly runtime: QemuRuntime;
+  private readonly guestMemory = new WeakMap<RunningVm, GuestMemory>();
 
   /**
    * @param agents Undefined: guests are reached by their consoles and networks only.
@@ -269,6 +283,19 @@ export class QemuDriver
       }),
     );
     return new Map(measured.flatMap(([id, figures]) => (figures === undefined ? [] : [[id, figures]])));
+  }
+
+  async readUsage(spec: VmSpec, mayAskGuest: boolean): Promise<UsageReading | undefined> {
+    const vm = this.runtime.vms.connected(spec.key);
+    if (vm === undefined) return undefined;
+    const reading = processUsage(vm.process.pid, spec);
+    if (!isRunning(vm.process)) return undefined;
+    const { agents } = this.runtime;
+    if (agents === undefined || !isTrueOrEmpty(spec.config['security.agent.metrics'])) return reading;
+    const told = this.guestMemory.get(vm) ?? new GuestMemory();
+    this.guestMemory.set(vm, told);
+    if (mayAskGuest) void told.refresh(() => agents.memoryBytes(spec), memoryOf(spec, await this.runtime.usableHost(spec)));
+    return { ...reading, memoryBytes: told.bytes ?? reading.memoryBytes };
   }
 
   async logFiles({ key }: InstanceRef): Promise<ReadonlyMap<string, string>> {

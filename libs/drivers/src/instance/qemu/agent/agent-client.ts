@@ -18,6 +18,14 @@ const ANSWER_MS = 30_000;
 /** The same for every request, or Node would not share connections. */
 const HOST = { host: 'agent', port: 80 } as const;
 
+interface AskOptions {
+  readonly body?: unknown;
+  /** 0 waits for as long as it takes. */
+  readonly timeoutMs?: number;
+  /** Of the answer. */
+  readonly bytesMax?: number;
+}
+
 /** Speaks with the agent of one VM. */
 export class AgentClient {
   private readonly connections: AgentConnections;
@@ -28,21 +36,20 @@ export class AgentClient {
 
   /**
    * @param schema Of the answer's metadata.
-   * @param timeoutMs 0 waits for as long as it takes.
    * @throws Fault with the agent's error, or why there is no answer
    */
   async ask<T>(
     schema: z.ZodType<T>,
     method: 'GET' | 'POST' | 'PUT',
     path: string,
-    { body, timeoutMs = ANSWER_MS }: { readonly body?: unknown; readonly timeoutMs?: number } = {},
+    { body, timeoutMs = ANSWER_MS, bytesMax = ANSWER_BYTES_MAX }: AskOptions = {},
   ): Promise<T> {
     const content = body === undefined ? undefined : JSON.stringify(body);
     const headers = content === undefined ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) };
     for (;;) {
       const sent = request({ ...HOST, method, path, headers, agent: this.connections });
       try {
-        return metadataOf(schema, await this.answer(sent, content, timeoutMs));
+        return metadataOf(schema, await this.answer(sent, content, timeoutMs, bytesMax));
       } catch (error) {
         // The agent closed a kept connection just then: it has not seen the request.
         if (!(sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET')) throw faultOf(error);
@@ -93,11 +100,11 @@ export class AgentClient {
     this.connections.destroy();
   }
 
-  private answer(sent: ClientRequest, content: string | undefined, timeoutMs: number): Promise<string> {
+  private answer(sent: ClientRequest, content: string | undefined, timeoutMs: number, bytesMax: number): Promise<string> {
     return new Promise((resolve, reject) => {
       if (timeoutMs > 0) limitTime(sent, timeoutMs);
       sent.once('error', reject);
-      sent.once('response', (response) => void read(response).then(resolve, reject));
+      sent.once('response', (response) => void read(response, bytesMax).then(resolve, reject));
       sent.end(content);
     });
   }
@@ -109,12 +116,12 @@ function limitTime(sent: ClientRequest, ms: number): void {
   for (const event of ['close', 'upgrade']) sent.once(event, () => clearTimeout(timer));
 }
 
-async function read(response: IncomingMessage): Promise<string> {
+async function read(response: IncomingMessage, bytesMax: number): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > ANSWER_BYTES_MAX) throw new Error('its answer is too long');
+    if (size > bytesMax) throw new Error('its answer is too long');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString('utf8');

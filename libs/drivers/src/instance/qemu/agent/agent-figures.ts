@@ -33,6 +33,9 @@ export const StateSchema = struct<GuestState>({
   os_info: structOrNull({ os: text, os_version: text, kernel_version: text, hostname: text, fqdn: text }),
 });
 
+/** The same response, of which only the memory in use is read. */
+export const MemoryUsageSchema = struct({ memory: struct(integers('usage')) });
+
 /** CPU time by mode. */
 const MODES = ['user', 'nice', 'system', 'idle', 'iowait', 'irq', 'softirq', 'steal'] as const;
 

@@ -151,6 +151,14 @@ test('a malformed response of the agent is an error', async () => {
   }
 });
 
+test('the question for memory reads one value, and refuses a long response', async () => {
+  await start();
+  guest.answers.set('/1.0/state', { memory: { usage: 4096 }, network: 'unread' });
+  expect(await agents.memoryBytes(spec)).toBe(4096);
+  guest.answers.set('/1.0/state', { memory: { usage: 4096 }, network: 'x'.repeat(300_000) });
+  await expect(agents.memoryBytes(spec)).rejects.toThrow('its answer is too long');
+});
+
 test('metrics use Incus names', async () => {
   await start();
   guest.answers.set('/1.0/metrics', {

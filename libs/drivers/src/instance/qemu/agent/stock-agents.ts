@@ -15,7 +15,7 @@ import type { AgentDevices, GuestAgents } from '../guest-agents.js';
 import { AgentClient } from './agent-client.js';
 import { agentIsOffline } from './agent-connections.js';
 import { execThrough } from './agent-exec.js';
-import { figuresOf, FiguresSchema, type GuestState, StateSchema } from './agent-figures.js';
+import { figuresOf, FiguresSchema, type GuestState, MemoryUsageSchema, StateSchema } from './agent-figures.js';
 import { whyNoAgent, writeAgentDirectory, writeConnection, writeMounts } from './agent-folder.js';
 import { type AgentIdentity, type CertificateMaker, readIdentity, readOrMakeIdentity } from './agent-identity.js';
 import { takeGuests } from './guest-connections.js';
@@ -28,6 +28,9 @@ export interface AgentPaths extends VsockPaths {
 
 /** Time for the agent to say that it is there, in milliseconds. */
 const READY_MS = 5_000;
+
+/** The state of a guest with 500 interfaces. */
+const STATE_BYTES_MAX = 256 * 1024;
 
 /** How often an agent is asked, a second apart, until its guest counts as one without. */
 const ANNOUNCE_TRIES = 10;
@@ -111,6 +114,11 @@ export class StockAgents implements GuestAgents {
 
   async state(spec: VmSpec): Promise<GuestState> {
     return await this.client(spec).ask(StateSchema, 'GET', '/1.0/state');
+  }
+
+  async memoryBytes(spec: VmSpec): Promise<number> {
+    const limits = { timeoutMs: READY_MS, bytesMax: STATE_BYTES_MAX };
+    return (await this.client(spec).ask(MemoryUsageSchema, 'GET', '/1.0/state', limits)).memory.usage;
   }
 
   async figures(spec: VmSpec): Promise<InstanceFigures> {

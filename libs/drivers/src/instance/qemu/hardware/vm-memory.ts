@@ -16,7 +16,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 const MIB = 2 ** 20;
 
 /** Memory of a VM without `limits.memory`. */
-const DEFAULT_MEMORY = '1GiB';
+export const DEFAULT_MEMORY = '1GiB';
 
 /** Linux takes new memory in blocks of this size, and of up to the larger one where it booted with 64 GiB or more. */
 const blockBytesFor = (bootBytes: number): number => (bootBytes < 60 * 1024 * MIB ? 128 * MIB : 2048 * MIB);

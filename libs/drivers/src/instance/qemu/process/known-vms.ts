@@ -42,6 +42,11 @@ export class KnownVms {
     return this.machines.has(key);
   }
 
+  /** Unlike {@link find}, it never waits for QEMU. */
+  connected(key: string): RunningVm | undefined {
+    return this.machines.get(key);
+  }
+
   /** @throws Fault `unavailable` when it runs and does not answer */
   async find(ref: InstanceRef): Promise<RunningVm | undefined> {
     const known = this.machines.get(ref.key);

@@ -1,0 +1,50 @@
+import { statfs } from 'node:fs/promises';
+import { availableParallelism, cpus, totalmem } from 'node:os';
+import { Injectable } from '@nestjs/common';
+import type { UsageHistory } from '@incus/api/host/usage.js';
+import { HostUsage } from '@incus/drivers/host/host-usage.js';
+import { Settings } from '../config/settings.js';
+import { Log } from '../log.js';
+import { LastingFailure } from './lasting-failure.js';
+import { now, UsageMeter } from './usage-meter.js';
+import { SERVER_KEY, type UsageStore, UsageStoreOf } from './usage-store.js';
+
+const DISK_EVERY_MS = 55_000;
+
+/** Reads the host of this member, and adds its samples to the store. */
+@Injectable()
+export class ServerSampler {
+  private readonly host = new HostUsage();
+  private readonly meter = new UsageMeter();
+  private readonly failure: LastingFailure;
+  private disk: { readonly used: number; readonly total: number } | undefined;
+  private diskDueMs = 0;
+
+  constructor(
+    @Settings private readonly settings: Settings,
+    @UsageStoreOf private readonly histories: UsageStore,
+    @Log log: Log,
+  ) {
+    this.failure = new LastingFailure(log, 'could not read the usage of this server');
+  }
+
+  get totals(): UsageHistory['totals'] {
+    return {
+      cpu: cpus().length || availableParallelism(),
+      memory: totalmem(),
+      ...(this.disk === undefined ? {} : { disk: this.disk.total }),
+    };
+  }
+
+  /** Never rejects. */
+  async round(): Promise<void> {
+    await this.failure.attempt(async () => {
+      if (performance.now() >= this.diskDueMs) {
+        const { blocks, bfree, bsize } = await statfs(this.settings.paths.dir);
+        this.disk = { used: (blocks - bfree) * bsize, total: blocks * bsize };
+        this.diskDueMs = performance.now() + DISK_EVERY_MS;
+      }
+      this.histories.add(SERVER_KEY, this.meter.sample({ ...this.host.read(), diskBytes: this.disk?.used }, now()));
+    });
+  }
+}

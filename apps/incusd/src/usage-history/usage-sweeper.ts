@@ -1,0 +1,61 @@
+import { Injectable } from '@nestjs/common';
+import { listInstanceIdentities } from '@incus/db/repositories/instance-summaries.repository.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
+import { Log } from '../log.js';
+import { StoreOf } from '../store.port.js';
+import { historyKeyOf, SERVER_KEY, type UsageStore, UsageStoreOf } from './usage-store.js';
+
+const FIRST_MS = 60_000;
+const EVERY_MS = 86_400_000;
+
+/** Deletes the histories of deleted instances. That of an instance on a different member stays: it is the part before the move. */
+@Injectable()
+export class UsageSweeper {
+  private timer: NodeJS.Timeout | undefined;
+  private unwatch = (): void => undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @UsageStoreOf private readonly histories: UsageStore,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.unwatch = this.store.watch((commit) => this.follow(commit), { onGap: () => this.sweepIn(FIRST_MS) });
+    this.sweepIn(FIRST_MS);
+  }
+
+  stop(): void {
+    this.unwatch();
+    clearTimeout(this.timer);
+  }
+
+  /** For deletions that this member has missed. */
+  async sweep(): Promise<void> {
+    const keys = (await this.histories.keys()).filter((key) => key !== SERVER_KEY);
+    if (keys.length === 0) return;
+    // After the list of files, and confirmed by the cluster: a replica that is behind lacks instances that exist.
+    const existing = new Set((await this.store.read(listInstanceIdentities)).map(historyKeyOf));
+    for (const key of keys) if (!existing.has(key)) await this.histories.remove(key);
+  }
+
+  private follow({ changes }: Commit): void {
+    for (const { table, before, after } of changes) {
+      if (table !== 'instances' || before === undefined || after !== undefined) continue;
+      const key = historyKeyOf({ id: Number(before['id']), createdAt: String(before['creation_date']) });
+      this.histories.remove(key).catch((error: unknown) => this.report(error));
+    }
+  }
+
+  private sweepIn(ms: number): void {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => {
+      this.sweepIn(EVERY_MS);
+      this.sweep().catch((error: unknown) => this.report(error));
+    }, ms).unref();
+  }
+
+  private report(error: unknown): void {
+    this.log.warn({ err: error }, 'could not delete the usage history of deleted instances; trying again within a day');
+  }
+}
