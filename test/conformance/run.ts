@@ -85,7 +85,9 @@ async function startTarget(
   clients: Readonly<Partial<Record<Via, Credentials>>>,
 ): Promise<Setting> {
   const fake = flavour === 'ours' && process.getuid?.() !== 0;
-  const daemon = await TestDaemon.start({ flavour, name: `conf-${flavour}`, ...(fake ? { flags: ['--fake'] } : {}) });
+  // The stock daemon has no built-in pages.
+  const environment = flavour === 'ours' ? { INCUS_UI: '/nonexistent', INCUS_DOCUMENTATION: '/nonexistent' } : undefined;
+  const daemon = await TestDaemon.start({ flavour, name: `conf-${flavour}`, environment, ...(fake ? { flags: ['--fake'] } : {}) });
   const port = await freePort();
   const letter = flavour === 'ours' ? 'o' : 's';
   const bridge = `cf${letter}${process.pid.toString(36)}`;

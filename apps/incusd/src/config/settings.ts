@@ -41,6 +41,13 @@ export interface Paths {
   readonly sidecar: string;
 }
 
+/** A directory with static pages. */
+export interface Pages {
+  readonly folder: string;
+  /** False for pages that the operator has named. */
+  readonly isBuiltIn: boolean;
+}
+
 /** Everything the environment and the command line decide, read once. */
 export interface Settings {
   readonly paths: Paths;
@@ -50,10 +57,10 @@ export interface Settings {
   readonly debug: boolean;
   /** Run on fake drivers: no root, no containers, everything else real. */
   readonly fake: boolean;
-  /** Directory with a web interface, served at /ui/. Empty if none is installed. */
-  readonly webInterface: string;
-  /** Directory with documentation, served at /documentation/. Empty if none is installed. */
-  readonly documentation: string;
+  /** Served at /ui/. */
+  readonly webInterface: Pages;
+  /** Served at /documentation/. */
+  readonly documentation: Pages;
   /** Directory with agents for virtual machines, `incus-agent.linux.ARCHITECTURE`; empty takes the one of the distribution. */
   readonly agentPath: string;
   /** Host name of the machine: the server's name while it is alone. */
@@ -82,8 +89,9 @@ export interface Flags {
 /**
  * The only reader of environment variables in the daemon; the drivers read those for firmware and AppArmor themselves.
  * @param environment INCUS_DIR moves logs, cache and run files below itself, as in Incus.
+ * @param home The top of the checkout, or of the packages' tree, which has the same shape.
  */
-export function readSettings(flags: Flags, environment: Readonly<Record<string, string | undefined>>): Settings {
+export function readSettings(flags: Flags, environment: Readonly<Record<string, string | undefined>>, home = ownHome()): Settings {
   const chosen = environment['INCUS_DIR'];
   const dir = resolve(chosen === undefined || chosen === '' ? '/var/lib/incus' : chosen);
   const own = chosen !== undefined && chosen !== '';
@@ -122,8 +130,8 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     verbose: flags.verbose ?? false,
     debug: flags.debug ?? false,
     fake: isFake,
-    webInterface: environment['INCUS_UI'] ? resolve(environment['INCUS_UI']) : '',
-    documentation: environment['INCUS_DOCUMENTATION'] ? resolve(environment['INCUS_DOCUMENTATION']) : '',
+    webInterface: pagesOf(environment['INCUS_UI'], join(home, 'apps/console/dist/site')),
+    documentation: pagesOf(environment['INCUS_DOCUMENTATION'], join(home, 'apps/incusd/dist/manual')),
     agentPath: environment['INCUS_AGENT_PATH'] ? resolve(environment['INCUS_AGENT_PATH']) : '',
     hostName: hostname(),
     notifySocket: environment['NOTIFY_SOCKET'],
@@ -133,6 +141,12 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     upgradeCommand: environment['INCUS_UPGRADE_COMMAND'] ?? '',
   };
 }
+
+const pagesOf = (chosen: string | undefined, builtIn: string): Pages =>
+  chosen ? { folder: resolve(chosen), isBuiltIn: false } : { folder: builtIn, isBuiltIn: true };
+
+/** This code is below `apps/incusd`, whether it runs as source, compiled or bundled. */
+const ownHome = (): string => fileURLToPath(import.meta.url).replace(/^(.*\/)apps\/incusd\/.*$/, '$1');
 
 function restartSeconds(text: string): number {
   if (!/^\d{1,5}$/.test(text)) throw invalid(`INCUS_RESTART_TIMEOUT must be a number of seconds, not ${JSON.stringify(text)}`);

@@ -16,7 +16,10 @@ declare module 'fastify' {
     body?: 'stream';
     /** The route answers callers we do not know; what they see is the controller's business. */
     anonymous?: boolean;
-    /** Links on other sites may lead here: there is nothing to do or to read that is not for everybody. */
+    /**
+     * Links on other sites may lead here: there is nothing to do or to read that is not for everybody. Browsers may render the reply,
+     * so it must not contain anything of a tenant or guest.
+     */
     linked?: boolean;
   }
 }

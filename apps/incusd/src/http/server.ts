@@ -19,6 +19,7 @@ import { receiveJson } from './body.js';
 import { corsHeaders, refuseOtherSites, type ServerConfig } from './cross-site.js';
 import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js';
 import type { FullDiskRequests } from './full-disk-requests.js';
+import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
@@ -126,6 +127,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   acceptBodies(fastify);
   fastify.decorateRequest('caller', null as never);
   fastify.addHook('onRequest', async (request, reply) => {
+    if (request.routeOptions.config.linked !== true) makeInert(request.raw, reply.raw);
     if (options.config !== undefined && request.headers.origin !== undefined) void reply.headers(corsHeaders(options.config()));
     // Asked before anybody is known, and about no more than the above.
     if (request.method === 'OPTIONS') return reply.send();

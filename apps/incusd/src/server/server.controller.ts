@@ -8,7 +8,7 @@ import { type Caller, isTrusted } from '../access/caller.js';
 import { Settings } from '../config/settings.js';
 import { checkIfMatch, redirect, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, QueryOf } from '../http/request.js';
-import { WebFolder } from '../web-pages/web-folder.js';
+import { hasSite } from '../web-pages/site.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { ServerService } from './server.service.js';
 import { ServerConfigService } from './server-config.service.js';
@@ -16,24 +16,20 @@ import { ServerConfigUpdate } from './server-config-update.service.js';
 
 @Controller()
 export class ServerController {
-  private readonly webInterface: WebFolder;
-
   constructor(
     @Inject(ServerService) private readonly server: ServerService,
     @Inject(ServerConfigService) private readonly stored: ServerConfigService,
     @Inject(ServerConfigUpdate) private readonly updates: ServerConfigUpdate,
     @MemberNameOf private readonly memberName: MemberName,
-    @Settings { webInterface }: Settings,
-  ) {
-    this.webInterface = new WebFolder(webInterface);
-  }
+    @Settings private readonly settings: Settings,
+  ) {}
 
   /** Browsers, which all call themselves Gecko or like it, are led to the web interface. */
   @Get()
   @RouteConfig({ anonymous: true, linked: true })
   async versions(@HttpRequest request: FastifyRequest): Promise<Reply> {
     const isBrowser = (request.headers['user-agent'] ?? '').includes('Gecko');
-    return isBrowser && (await this.webInterface.exists()) ? redirect('/ui/') : sync(['/1.0']);
+    return isBrowser && (await hasSite(this.settings.webInterface.folder)) ? redirect('/ui/') : sync(['/1.0']);
   }
 
   @Head()

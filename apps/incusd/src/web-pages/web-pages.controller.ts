@@ -1,40 +1,37 @@
 import { Controller, Get, Head } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import { Settings } from '../config/settings.js';
+import { notFound } from '@incus/base/fault.js';
+import { type Pages, Settings } from '../config/settings.js';
 import { redirect, type Reply } from '../http/reply.js';
 import { HttpRequest } from '../http/request.js';
-import { fileReply } from '../http/file-reply.js';
-import { WebFolder } from './web-folder.js';
+import { BuiltInSite, type SiteKind } from './built-in-site.js';
+import { ForeignSite } from './foreign-site.js';
+import { hasSite, type Site } from './site.js';
 
-/** A browser asks again each time whether a page has changed: after an upgrade, an old one would ask for scripts that are gone. */
-const ALWAYS_ASK = { 'cache-control': 'no-cache' };
-
-/** Sites that others make and the operator installs. They are for everybody: what they show, they ask the API for. */
+/** Pages are for everybody: what they show, they ask the API for. */
 abstract class WebPagesController {
-  private readonly site: WebFolder;
+  private readonly site: Site;
 
   constructor(
     private readonly base: string,
-    folder: string,
+    private readonly pages: Pages,
+    kind: SiteKind,
   ) {
-    this.site = new WebFolder(folder);
+    this.site = pages.isBuiltIn ? new BuiltInSite(pages.folder, kind) : new ForeignSite(pages.folder);
   }
 
   @Get()
   @RouteConfig({ anonymous: true, linked: true })
   async start(): Promise<Reply> {
-    await this.site.find('');
+    if (!(await hasSite(this.pages.folder))) throw notFound('not found');
     return redirect(`${this.base}/`);
   }
 
   @Get('*')
   @RouteConfig({ anonymous: true, linked: true })
-  async page(@HttpRequest request: FastifyRequest): Promise<Reply> {
-    const path = (request.params as { readonly '*'?: string })['*'] ?? '';
-    const found = await this.site.find(path);
-    if (found.kind === 'folder-without-slash') return redirect(`${path.split('/').at(-1) ?? ''}/`);
-    return fileReply({ path: found.path }, { ...ALWAYS_ASK, 'content-type': found.contentType });
+  page(@HttpRequest request: FastifyRequest): Promise<Reply> {
+    return this.site.answer((request.params as { readonly '*'?: string })['*'] ?? '', request.headers);
   }
 
   @Head('*')
@@ -47,13 +44,13 @@ abstract class WebPagesController {
 @Controller('ui')
 export class WebInterfaceController extends WebPagesController {
   constructor(@Settings { webInterface }: Settings) {
-    super('/ui', webInterface);
+    super('/ui', webInterface, 'application');
   }
 }
 
 @Controller('documentation')
 export class DocumentationController extends WebPagesController {
   constructor(@Settings { documentation }: Settings) {
-    super('/documentation', documentation);
+    super('/documentation', documentation, 'documents');
   }
 }

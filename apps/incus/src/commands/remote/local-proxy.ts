@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo, ListenOptions } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { isUpgraded } from '@incus/client/transport.js';
 
@@ -24,7 +25,8 @@ function forwarded(request: IncomingMessage): Record<string, string> {
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined && !HOP_HEADERS.has(name)) headers[name] = Array.isArray(value) ? value.join(', ') : value;
   }
-  return headers;
+  // The server accepts a page's websocket only if its origin is the host that the browser asked for.
+  return { ...headers, 'x-forwarded-host': request.headers.host ?? '' };
 }
 
 /** Says whether a request is passed on. When it is not, the guard has said what the response needs; it is sent as it is. */
@@ -46,7 +48,8 @@ export class LocalProxy {
     private readonly client: IncusClient,
     private readonly guard: Guard = () => ({ isAdmitted: true }),
   ) {
-    this.server = createServer((request, response) => {
+    // An upload of an ISO may take longer than Node's default limit of five minutes.
+    this.server = createServer({ requestTimeout: 0 }, (request, response) => {
       void this.track(() => this.pass(request, response));
     });
     this.server.on('upgrade', (request, socket, head) => {
@@ -97,10 +100,10 @@ export class LocalProxy {
       const body = request.method === 'GET' || request.method === 'HEAD' ? undefined : request;
       const reply = await this.client.transport.request({ method: request.method!, path: request.url!, headers: forwarded(request), body });
       response.writeHead(reply.statusCode!, { ...reply.headers, ...headers });
-      reply.pipe(response);
-      await new Promise((resolve) => response.once('close', resolve));
+      await pipeline(reply, response);
     } catch (error) {
-      response.writeHead(502).end(String(error));
+      // After the headers, the pipeline has closed both connections.
+      if (!response.headersSent) response.writeHead(502).end(String(error));
     }
   }
 

@@ -1,11 +1,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { type IncomingHttpHeaders, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { askAsBrowser, type Page } from '../../../../test/fixtures/browser-request.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
-const BROWSER = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/139.0 Safari/537.36' };
 const INDEX = '<title>interface</title>';
 
 const top = mkdtempSync(join(tmpdir(), 'incus-ts-pages-'));
@@ -20,23 +19,8 @@ beforeAll(async () => {
 afterAll(() => slice.dispose());
 afterAll(() => rmSync(top, { recursive: true, force: true }));
 
-interface Page {
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
-  readonly body: string;
-}
-
-/** As browsers ask, but for the path, which is sent as it is. */
 const get = (path: string, headers: Readonly<Record<string, string>> = {}, method = 'GET'): Promise<Page> =>
-  new Promise((resolve, reject) => {
-    const options = { socketPath: join(slice.dir, 'unix.socket'), agent: false, method, path, headers: { ...BROWSER, ...headers } };
-    const asked = request(options, (response) => {
-      let body = '';
-      response.setEncoding('utf8').on('data', (part: string) => (body += part));
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body }));
-    });
-    asked.once('error', reject).end();
-  });
+  askAsBrowser(slice, path, headers, method);
 
 test('a browser is led to the web interface as soon as there is one', async () => {
   expect(await get('/')).toMatchObject({ status: 200, body: expect.stringContaining('["/1.0"]') });
@@ -58,6 +42,7 @@ test.each([
 ])('%s', async (path, type, body) => {
   const page = await get(path);
   expect(page).toMatchObject({ status: 200, headers: { 'content-type': type, 'cache-control': 'no-cache' }, body });
+  expect(page.headers['content-security-policy']).toBeUndefined();
   expect(await get(path, {}, 'HEAD')).toMatchObject({ status: 200, headers: { 'content-length': String(body.length) }, body: '' });
   expect((await get(path, { 'if-modified-since': page.headers['last-modified'] ?? '' })).status).toBe(304);
 });
