@@ -28,7 +28,7 @@ const orders = {
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
-  'apps/incusd/src/identity': 'groups oidc openfga tokens',
+  'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
   'apps/incusd/src/instances': `core id-maps devices admission spec placement guest listing intents lifecycle update create rebuild
     backups snapshots migration startup recover logs access console exec files metadata nbd nvram debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',

@@ -5,6 +5,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { AuditRecord } from '@incus/api/access/audit.js';
 import { WebSocket } from 'ws';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { LoginBrowser } from '../fixtures/login-browser.js';
+import { SoftwareAuthenticator } from '../fixtures/software-authenticator.js';
 import { until } from '../fixtures/until.js';
 
 /** A program with a token and a role, in a cluster: what it may do does not depend on whom it asks, or where things are. */
@@ -113,10 +115,55 @@ test('in a restricted project a tenant chooses a member only if allowed, and cop
   expect(own(1, 'storage', 'volume', 'list', 'pool', '--project', 'team', '-f', 'csv', '-c', 'nL')).toMatch(/d,m2[^]*w,m2/);
 }, 60_000);
 
+const browserAt = (member: number): LoginBrowser => new LoginBrowser(new URL(urls[member - 1] ?? '').host, 'incus.example.org');
+
+function linkToken(...args: readonly string[]): string {
+  const link = new URL(own(1, 'auth', 'login-link', ...args).trim());
+  expect(link.origin + link.pathname).toBe(`${urls[0]}/ui/login`);
+  return link.hash.slice(1);
+}
+
+test('a link works once in the cluster, and its login keeps its limits on every member until it is revoked', async () => {
+  const link = { token: linkToken('user/bob', '--role', 'viewer', '--on', 'project/web') };
+  const racers = [1, 2, 1, 2].map(browserAt);
+  await Promise.all(racers.map((racer) => racer.logIn(link)));
+  const winners = racers.filter(({ proof }) => proof !== '');
+  expect(winners).toHaveLength(1);
+  const browsers = [1, 2].map((member) => Object.assign(browserAt(member), { proof: winners[0]?.proof, cookie: winners[0]?.cookie }));
+  for (const browser of browsers)
+    for (const member of ['m1', 'm2']) {
+      expect((await browser.ask('GET', `/1.0/instances/on-${member}?project=web&x-login=${browser.proof}`)).status).toBe(200);
+      expect((await browser.ask('PATCH', `/1.0/instances/on-${member}?project=web`, {})).status).toBe(403);
+      const self = await browser.ok('GET', `/1.0/x-auth/self?target=${member}`);
+      expect(self).toMatchObject({ id: 'user/bob', roles: [{ role: 'viewer', name: 'web' }] });
+    }
+  const streams = await Promise.all(browsers.map((browser) => browser.listen('web')));
+  const [id = '', identity] = own(2, 'auth', 'login', 'list', '-f', 'csv', '-c', 'in').trim().split(',');
+  expect(identity).toBe('user/bob');
+  own(2, 'auth', 'login', 'revoke', id);
+  await Promise.all(streams.map(({ closed }) => closed));
+  expect(await Promise.all(browsers.map((browser) => browser.status()))).toEqual([401, 401]);
+  expect(() => linkToken('user/deployers', '--role', 'viewer')).toThrow('is not for user/deployers alone');
+}, 30_000);
+
+test('a passkey challenge of one member works once, on any member', async () => {
+  const [first, second, key, origin] = [browserAt(1), browserAt(2), new SoftwareAuthenticator(0), 'https://incus.example.org'];
+  const challengeOf = async (path: string): Promise<string> => (await first.ok<{ challenge: string }>('POST', path)).challenge;
+  await first.logIn({ token: linkToken() });
+  const response = key.create({ challenge: await challengeOf('/1.0/x-auth/passkeys/options'), origin });
+  await first.ok('POST', '/1.0/x-auth/passkeys', { name: 'laptop', response });
+  const passkey = key.get({ challenge: await challengeOf('/1.0/x-auth/login/options'), origin });
+  expect([(await second.logIn({ passkey })).status, (await first.logIn({ passkey })).status]).toEqual([200, 401]);
+  await second.ok('PATCH', '/1.0/instances/on-m1?project=db', { description: 'by passkey' });
+  own(2, 'auth', 'passkey', 'delete', own(1, 'auth', 'passkey', 'list', '-f', 'csv', '-c', 'i').trim());
+  expect(await second.status()).toBe(401);
+}, 30_000);
+
 test('the client refuses --project where it would not narrow a right', () => {
   for (const args of [
     ['auth', 'role', 'add', 'deployers', 'admin', 'server'],
     ['auth', 'token', 'create', 'other', '--groups', 'deployers'],
+    ['auth', 'login-link'],
     ['config', 'trust', 'add', 'other'],
   ])
     expect(() => own(1, ...args, '--project', 'web')).toThrow('--project does not limit these rights');

@@ -121,6 +121,8 @@ const ENTRIES = {
   'libs/drivers/dist/documents/thread.js': `${dist}/incusd-documents.cjs`,
   // Loaded only by members whose log is in etcd.
   'libs/cluster/dist/etcd/grpc-etcd.js': `${dist}/incusd-etcd.cjs`,
+  // Loaded at the first use of a passkey.
+  [`${dist}/identity/browser/webauthn.js`]: `${dist}/incusd-webauthn.cjs`,
   // Beside the daemon, whose threads and native add-ons it uses.
   'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };

@@ -50,6 +50,7 @@ const BUNDLES = [
       'incusd-raft.cache',
       'incusd-documents.cjs',
       'incusd-etcd.cjs',
+      'incusd-webauthn.cjs',
       'lxd-to-incus.cjs',
     ].map((name) => `apps/incusd/dist/${name}`),
   },

@@ -157,6 +157,7 @@ const PACKAGES = {
         'incusd-raft.cjs',
         'incusd-documents.cjs',
         'incusd-etcd.cjs',
+        'incusd-webauthn.cjs',
         'lxd-to-incus.cjs',
         ...caches,
       ])

@@ -9,6 +9,8 @@ import { EventHub } from './events/event-hub.js';
 import { eventsRoute } from './events/events.upgrade.js';
 import type { ServerConfig } from './http/cross-site.js';
 import { FullDiskRequests } from './http/full-disk-requests.js';
+import { moveProofToHeader } from './http/login-proof.js';
+import { BrowserLogins } from './identity/browser/browser-logins.js';
 import { Logins } from './identity/logins.js';
 import type { Handlers } from './http/listeners.js';
 import { isTrustedProxy } from './http/proxy-protocol.js';
@@ -59,7 +61,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const router = new MemberRouter(store, thisMember, certificate, identity, failureDetector);
   const peers = new Peers(store, thisMember, router, failureDetector);
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
-  const logins = new Logins(store, trust, log);
+  const logins = new Logins(store, trust, new BrowserLogins(store, trust, peers.gate), log);
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({
     ...{ store, log, memberName: base.memberName },
@@ -83,12 +85,16 @@ export async function createApplication(base: Base): Promise<Application> {
   });
   const routing = (request: never, response: never): void => {
     measured().noteWork();
+    moveProofToHeader(request);
     http.fastify.routing(request, response);
   };
   const handlers = {
     request: routing,
     isTrustedProxy: (address: string) => isTrustedProxy(config, address),
-    upgrade: (request: never, socket: never, head: never) => void upgrades.dispatch(request, socket, head, routing as RequestListener),
+    upgrade: (request: never, socket: never, head: never) => {
+      moveProofToHeader(request);
+      void upgrades.dispatch(request, socket, head, routing as RequestListener);
+    },
   };
   return { events, peers, http, handlers: traffic.observe(handlers as never), config, router, failureDetector, peerEvents, traffic };
 }

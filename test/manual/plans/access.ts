@@ -30,6 +30,17 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus config set audit.webhook', after: received('siem.example.org') },
     ],
   },
+  'docs/browser-login.md': {
+    setup: 'minimal_server',
+    steps: [
+      {
+        at: 'incus auth login-link user/bob',
+        after: `token=$(sed -n 's|^https://.*#||p' $OUTPUT)
+          curl -s --cacert /var/lib/incus/server.crt -d "{\\"token\\":\\"$token\\"}" https://one:8443/1.0/x-auth/login | has proof`,
+      },
+      { at: 'incus auth login list', after: 'has user/bob <$OUTPUT' },
+    ],
+  },
   'docs/security.md': {
     setup: 'minimal_server; incus config set core.https_address=10.0.0.1:8443; certificate laptop',
     steps: [

@@ -8,7 +8,11 @@ export const COMMANDS: readonly LazyCommand[] = [
   { name: 'admin', short: 'Manage incus daemon', load: async () => (await import('./admin/admin.js')).admin },
   { name: 'alias', short: 'Manage command aliases', hidden: true, load: async () => (await import('./alias.js')).alias },
   { name: 'audit', short: 'List, export and verify the audit log', load: async () => (await import('./audit/audit.js')).audit },
-  { name: 'auth', short: 'Manage authorization groups, roles and API tokens', load: async () => (await import('./auth/auth.js')).auth },
+  {
+    name: 'auth',
+    short: 'Manage authorization groups, roles, logins and API tokens',
+    load: async () => (await import('./auth/auth.js')).auth,
+  },
   { name: 'cluster', short: 'Manage cluster members', load: async () => (await import('./cluster/cluster.js')).cluster },
   {
     name: 'completion',

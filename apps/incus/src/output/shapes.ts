@@ -28,6 +28,8 @@ export const SHAPES = {
   AuthGroupPut: 'description:s members:[]s roles:[]AuthRole',
   AuthGroup: 'name:s <AuthGroupPut>',
   AuthToken: 'name:s description:s groups:[]s created_at:t expires_at:t last_used_at:t',
+  AuthLogin: 'id:s identity:s method:s address:s user_agent:s created_at:t expires_at:t current:b',
+  AuthPasskey: 'id:s name:s identity:s host:s created_at:t last_used_at:t',
   AuthIdentity: 'id:s name:s groups:[]s',
   ClusterGroup: '<ClusterGroupPut> <ClusterGroupPost> used_by:[]s?',
   ClusterGroupPost: 'name:s',

@@ -20,7 +20,8 @@ export interface Limits {
 
 export type Identity =
   | { readonly kind: 'unix'; readonly username: string }
-  | ({ readonly kind: 'tls'; readonly fingerprint: string } & Limits)
+  /** `isLogin`: a browser with a login of that certificate, by link or passkey. */
+  | ({ readonly kind: 'tls'; readonly fingerprint: string; readonly isLogin?: boolean } & Limits)
   /** Somebody who logged in with OpenID Connect. */
   | {
       readonly kind: 'oidc';
@@ -31,6 +32,10 @@ export type Identity =
     }
   /** A program with a token. */
   | { readonly kind: 'token'; readonly name: string; readonly projects?: undefined; readonly roles: RolesOfGroups }
+  /** A person who is only a member `user/NAME` of groups, and logged in by link or passkey. */
+  | { readonly kind: 'user'; readonly name: string; readonly projects?: undefined; readonly roles: RolesOfGroups }
+  /** A browser that a user of the Unix socket logged in. It is a remote client with full access. */
+  | { readonly kind: 'admin'; readonly name: string; readonly projects?: undefined; readonly roles?: undefined }
   /** Another member of the cluster, on somebody's behalf; the limits are those of whom it asks for. */
   | ({ readonly kind: 'member'; readonly fingerprint: string } & Limits)
   | { readonly kind: 'anonymous' };

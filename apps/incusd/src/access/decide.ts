@@ -61,7 +61,23 @@ function authorizeLimited(judged: Judged, method: string, reads: boolean, whole:
   if (version === undefined || version === 'oidc' || version === 'ui' || version === 'documentation') return;
   if (version !== '1.0') throw authorizer.refusal('can_edit', SERVER);
   const need = needOf(method, path, reads);
-  if (need === undefined) return;
+  if (need !== undefined) authorizeNeed(judged, need, reads);
+}
+
+/** Whether {@link authorize} would let a request with this need pass. */
+export function meets(caller: Caller, need: Need, effectiveProject: EffectiveProject): boolean {
+  try {
+    for (const authorizer of [authorizerOf(caller), caller.scriptlet ?? UNLIMITED])
+      if (authorizer !== UNLIMITED) authorizeNeed({ authorizer, caller, effectiveProject }, need, need.entitlement === 'can_view');
+    return true;
+  } catch (error) {
+    if (error instanceof Fault && (error.kind === 'forbidden' || error.kind === 'not-found')) return false;
+    throw error;
+  }
+}
+
+function authorizeNeed(judged: Judged, need: Need, reads: boolean): void {
+  const { authorizer } = judged;
   if (need.type !== 'project' || need.name === '') {
     if (isOfServer(need)) return demandOf(authorizer, need, { type: need.type, project: '', name: need.name });
     return authorizeInProject(judged, need, reads);

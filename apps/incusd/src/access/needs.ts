@@ -22,6 +22,9 @@ const ofServer = (entitlement: Entitlement): Need => ({ entitlement, type: 'serv
 /** What an unknown path takes: whatever is served one day without being thought of here is for administrators. */
 const EVERYTHING = ofServer('can_edit');
 
+/** Below `x-auth`: everybody has their own, and the services decide about those of others. */
+const OWN_LOGINS: ReadonlySet<string> = new Set(['methods', 'login', 'login-links', 'logins', 'passkeys']);
+
 /**
  * @param path Decoded segments below /1.0. @param reads Whether the request only looks.
  * @returns Undefined for what every caller we know may ask: what it is shown or refused is decided where it is served.
@@ -35,7 +38,7 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-operations':
       return undefined;
     case 'x-auth':
-      return name === 'self' && reads ? undefined : EVERYTHING;
+      return (name === 'self' && reads) || OWN_LOGINS.has(name) ? undefined : EVERYTHING;
     case '':
     case 'metadata':
     case 'cluster':

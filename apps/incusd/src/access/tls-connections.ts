@@ -32,14 +32,12 @@ export class TlsConnections {
 
   /** Ends every connection of a certificate. A client that gives up its own rights still gets the answer to that. */
   drop(fingerprint: string): void {
-    for (const [socket, { request, response }] of this.connections.get(fingerprint) ?? []) {
-      if (request === undefined || response === undefined || !isTrustChange(request)) {
-        socket.destroy();
-        continue;
-      }
-      if (!response.headersSent) response.setHeader('connection', 'close');
-      response.once('close', () => socket.destroySoon());
-    }
+    for (const [socket, connection] of this.connections.get(fingerprint) ?? []) end(socket, connection);
+  }
+
+  /** As {@link drop}, but leaves the connections that are between two requests: a browser uses them for its next login. */
+  dropBusy(login: string): void {
+    for (const [socket, connection] of this.connections.get(login) ?? []) if (connection.request !== undefined) end(socket, connection);
   }
 
   private connectionOf(fingerprint: string, socket: Socket): Connection {
@@ -53,12 +51,20 @@ export class TlsConnections {
     const connection: Connection = { request: undefined, response: undefined };
     const sockets = bySocket;
     sockets.set(socket, connection);
+    // One connection depends on several things, such as a login and its groups. Node warns of more than ten listeners.
+    socket.setMaxListeners(socket.getMaxListeners() + 1);
     socket.once('close', () => {
       sockets.delete(socket);
       if (sockets.size === 0 && this.connections.get(fingerprint) === sockets) this.connections.delete(fingerprint);
     });
     return connection;
   }
+}
+
+function end(socket: Socket, { request, response }: Connection): void {
+  if (request === undefined || response === undefined || !isTrustChange(request)) return void socket.destroy();
+  if (!response.headersSent) response.setHeader('connection', 'close');
+  response.once('close', () => socket.destroySoon());
 }
 
 /** Requests that take the caller's own rights away: a client's certificate or roles, a member's place in the cluster. */

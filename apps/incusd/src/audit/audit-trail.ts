@@ -8,6 +8,7 @@ import { appendAudit, pruneAudit } from '@incus/db/repositories/audit.repository
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
+import { auditNoteOf } from '../http/audit-notes.js';
 import type { Auditor } from '../http/auditor.port.js';
 import type { Log } from '../log.js';
 import { isBetweenMembers } from '../member/internal-calls.js';
@@ -44,6 +45,8 @@ export interface AuditOptions {
 export class AuditTrail implements Auditor {
   private readonly pending = new Map<string, Pending>();
   private readonly keys = new WeakMap<FastifyRequest, string>();
+  /** Requests of strangers count only when they have ended: those that never do must not fill memory or the journal. */
+  private readonly ofStrangers = new WeakMap<FastifyRequest, AuditEntry>();
   private readonly run = randomBytes(8).toString('hex');
   private readonly refusals = new RefusalLimit({
     newKey: () => this.nextKey(),
@@ -72,22 +75,26 @@ export class AuditTrail implements Auditor {
     if (!isChange(request)) return;
     const key = this.nextKey();
     this.keys.set(request, key);
-    this.put(this.entryOf(request.caller, request.method, pathOf(request)), false, key);
+    const entry = this.entryOf(request.caller, request.method, pathOf(request));
+    if (entry.protocol === '') this.ofStrangers.set(request, entry);
+    else this.put(entry, false, key);
   }
 
   ended(request: FastifyRequest, reply: FastifyReply): void {
     const key = this.keys.get(request);
-    const begun = key === undefined ? undefined : this.pending.get(key);
+    const begun = key === undefined ? undefined : (this.pending.get(key)?.entry ?? this.ofStrangers.get(request));
     if (key === undefined || begun === undefined) return;
     const status = reply.raw.statusCode;
-    // Anybody can send what is refused: strangers must not fill the log.
-    if (request.caller.identity.kind === 'anonymous' && status >= 400) return void this.pending.delete(key);
-    if (isRefusal(status)) return this.putRefusal({ ...begun.entry, status, revision: this.options.store.revision }, key);
+    const note = auditNoteOf(request);
+    // Anybody can send what is refused: strangers must not fill the log. Their failed logins are recorded up to a limit.
+    if (request.caller.identity.kind === 'anonymous' && status >= 400 && (status !== 401 || note === undefined)) return;
+    const entry = { ...begun, ...note, status, revision: this.options.store.revision };
+    if (isRefusal(status)) return this.putRefusal(entry, key);
     const location = String(reply.getHeader('location') ?? '');
     const id = /^\/1\.0\/operations\/([^/?]+)$/.exec(location)?.[1] ?? '';
     const operation = id === '' ? undefined : this.options.operation(id);
-    const objects = id === '' && location !== '' ? [location] : objectsOf(operation);
-    this.put({ ...begun.entry, status, objects: boundedObjects(objects), operation: id, revision: this.options.store.revision }, true, key);
+    const objects = note?.objects ?? (id === '' && location !== '' ? [location] : objectsOf(operation));
+    this.put({ ...entry, objects: boundedObjects(objects), operation: id }, true, key);
     if (operation?.isWork === true) void operation.done.then(() => this.finished(request.caller, operation));
   }
 
@@ -140,8 +147,6 @@ export class AuditTrail implements Auditor {
 
   private put(entry: AuditEntry, isDone: boolean, key = this.nextKey()): void {
     this.pending.set(key, { entry, isDone });
-    // Most of what strangers send is refused. It must not fill the disk, so only how it ended is written.
-    if (entry.protocol === '' && !isDone) return;
     try {
       this.options.journal.add(key, entry);
     } catch (error) {
@@ -206,8 +211,12 @@ export class AuditTrail implements Auditor {
 export const AuditTrailOf = port('AuditTrail');
 
 /** Members ask each other for parts of what somebody asked one of them: that is recorded there. */
-const isChange = ({ method, url, caller }: FastifyRequest): boolean =>
-  method !== 'GET' && method !== 'HEAD' && caller.requestor.protocol !== 'cluster' && !isBetweenMembers(url);
+const isChange = (request: FastifyRequest): boolean =>
+  request.method !== 'GET' &&
+  request.method !== 'HEAD' &&
+  request.caller.requestor.protocol !== 'cluster' &&
+  !isBetweenMembers(request.url) &&
+  request.routeOptions.config.changesNothing !== true;
 
 /** Other failures of the server may come after a change, and always have a record. */
 const isRefusal = (status: number): boolean => (status >= 400 && status < 500) || status === 501;

@@ -2,6 +2,8 @@ import type { AuditEntry } from '@incus/api/access/audit.js';
 
 /** So many refusals of one caller get a record of their own within the period, on each member. */
 export const REFUSALS_MAX = 100;
+/** The same for failed logins that name nobody, of all strangers together. */
+export const STRANGER_REFUSALS_MAX = 10;
 const PERIOD_MS = 3600_000;
 
 /** The count of the others is recorded after this time, which doubles while the refusals go on. */
@@ -31,7 +33,7 @@ export class RefusalLimit {
   /** @returns Whether the refusal gets a record. If not, it was counted. */
   admits(refusal: AuditEntry): boolean {
     const account = this.accountOf(`${refusal.protocol}/${refusal.user}`);
-    if (account.recorded < REFUSALS_MAX) {
+    if (account.recorded < (refusal.user === '' ? STRANGER_REFUSALS_MAX : REFUSALS_MAX)) {
       account.recorded++;
       return true;
     }

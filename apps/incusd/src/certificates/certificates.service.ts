@@ -192,6 +192,9 @@ function checkOwnChange(caller: Caller, current: CertificateRecord, put: Certifi
     projects.every((project, index) => project === current.projects[index]);
   if (!same) throw new Fault('forbidden', 'Only the certificate can be changed');
   if (!isOwn(caller, current)) throw new Fault('forbidden', 'Certificate cannot be changed');
+  // With a certificate of its own choice, a browser would outlast its login.
+  if (caller.identity.kind === 'tls' && caller.identity.isLogin === true)
+    throw new Fault('forbidden', 'A login by link or passkey cannot replace its certificate');
 }
 
 /** The certificate the client showed when it connected. @throws Fault `invalid` */

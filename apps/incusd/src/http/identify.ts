@@ -75,7 +75,9 @@ function identityOf(request: IncomingMessage, response: ServerResponse | undefin
   };
   const shown = identityShown(request);
   if (shown === undefined) return certified(fingerprint, rights);
-  return shown.kind === 'tls' ? certified(shown.fingerprint, trust.admitKey(shown.fingerprint, request, response)) : shown;
+  if (shown.kind !== 'tls') return shown;
+  const identity = certified(shown.fingerprint, trust.admitKey(shown.fingerprint, request, response));
+  return identity.kind === 'tls' ? { ...shown, ...identity } : identity;
 }
 
 /**
@@ -127,7 +129,9 @@ function requestorOf(identity: Identity, request: IncomingMessage): EventLifecyc
     case 'oidc':
       return { username: identity.username, protocol: 'oidc', address };
     case 'token':
-      return { username: identity.name, protocol: 'token', address };
+    case 'user':
+    case 'admin':
+      return { username: identity.name, protocol: identity.kind, address };
     case 'member':
       return {
         username: headerOf(request, FORWARDED.username) || identity.fingerprint,

@@ -21,6 +21,8 @@ declare module 'fastify' {
      * so it must not contain anything of a tenant or guest.
      */
     linked?: boolean;
+    /** A POST that only computes its answer: it gets no audit record. */
+    changesNothing?: boolean;
   }
 }
 

@@ -1,4 +1,10 @@
 import { Module } from '@nestjs/common';
+import { ServerModule } from '../server/server.module.js';
+import { LoginLinksService } from './browser/login-links.service.js';
+import { AuthLoginsController } from './browser/logins.controller.js';
+import { AuthLoginsService } from './browser/logins.service.js';
+import { PasskeysController } from './browser/passkeys.controller.js';
+import { PasskeysService } from './browser/passkeys.service.js';
 import { OpenFgaTuples } from './openfga/openfga-tuples.service.js';
 import { AuthGroupsController } from './groups/groups.controller.js';
 import { AuthGroupsService } from './groups/groups.service.js';
@@ -9,7 +15,8 @@ import { AuthTokensService } from './tokens/tokens.service.js';
 
 /** Who people and programs are, beside client certificates, and what they may do. */
 @Module({
-  controllers: [OidcController, AuthGroupsController, AuthTokensController, SelfController],
-  providers: [AuthGroupsService, AuthTokensService, OpenFgaTuples],
+  imports: [ServerModule],
+  controllers: [OidcController, AuthGroupsController, AuthTokensController, AuthLoginsController, PasskeysController, SelfController],
+  providers: [AuthGroupsService, AuthTokensService, AuthLoginsService, LoginLinksService, PasskeysService, OpenFgaTuples],
 })
 export class IdentityModule {}

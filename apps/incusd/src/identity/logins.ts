@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { Fault } from '@incus/base/fault.js';
+import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -17,6 +18,7 @@ import { clientAddress } from '../http/proxy-protocol.js';
 import { queryOf } from '../http/request.js';
 import type { Log } from '../log.js';
 import { port } from '../port.js';
+import type { BrowserLogins } from './browser/browser-logins.js';
 import { Issuer, type Tokens } from './oidc/issuer.js';
 import { KeyTokens } from './key-token.js';
 import { tokenIn } from './oidc/cookie-values.js';
@@ -32,13 +34,16 @@ const REFRESHED_FOR_MS = 60_000;
 /** A note about a login is logged once, until so many are remembered. */
 const LOGGED_MAX = 1000;
 
+/** A proof or cookie that has expired must not keep a browser from logging in again. */
+const BEFORE_LOGIN: ReadonlySet<string> = new Set(['GET /1.0/x-auth/methods', 'POST /1.0/x-auth/login', 'POST /1.0/x-auth/login/options']);
+
 interface Exchange {
   readonly request: IncomingMessage;
   /** Undefined for a connection that is being upgraded. */
   readonly response: ServerResponse | undefined;
 }
 
-/** Who is logged in, by bearer token or by the cookies of a browser. */
+/** Who is logged in, by bearer token, by the cookies of an OIDC login, or by link or passkey. */
 export class Logins implements Credentials {
   private configured: { readonly config: object; readonly key: string; readonly reader: LoginReader | undefined } | undefined;
   private readonly logins = new WeakMap<IncomingMessage, Login>();
@@ -50,6 +55,7 @@ export class Logins implements Credentials {
   constructor(
     private readonly store: Store,
     private readonly trust: TrustStore,
+    private readonly browsers: BrowserLogins,
     private readonly log: Log,
     private readonly nowMs: () => number = Date.now,
   ) {
@@ -99,7 +105,10 @@ export class Logins implements Credentials {
   }
 
   recognize(request: IncomingMessage, response: ServerResponse | undefined): Promise<Identity | undefined> | undefined {
-    const { headers, url = '' } = request;
+    const { headers, method, url = '' } = request;
+    if (url.startsWith('/1.0/x-auth/') && BEFORE_LOGIN.has(`${method} ${url.split('?')[0]}`)) return undefined;
+    const proof = headers[LOGIN_PROOF_HEADER];
+    if (typeof proof === 'string' && proof !== '') return this.browsers.holder(proof, request, response);
     if (headers[FORWARDED.person] !== undefined && isMember(request, this.trust)) return this.learn(request);
     if (headers.authorization !== undefined || url.includes('access_token=')) return this.byToken({ request, response });
     const { reader } = headers.cookie?.includes(`${COOKIES.access}=`) === true ? this : {};

@@ -7,10 +7,12 @@ import { authorizerOf } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { type Entitlement, MODEL, type ObjectRef, type ObjectType, projectObject, SERVER } from '../access/entitlements.js';
 import { OpenFgaAuthorizer } from '../access/openfga/openfga-authorizer.js';
+import { TrustStore } from '../access/trust.js';
 import { type Reply, sync } from '../http/reply.js';
-import { CallerOf, HttpRequest, queryOf } from '../http/request.js';
+import { CallerOf, HttpRequest, QueryOf, queryOf } from '../http/request.js';
 import { AuthGroupsService } from './groups/groups.service.js';
 import { type Logins, LoginsOf } from './logins.js';
+import { entitlementsOf } from './self-entitlements.js';
 
 /** Tells callers who they are, what they may do, and why not. It reveals nothing about other people or about which objects exist. */
 @Controller('1.0/x-auth/self')
@@ -18,6 +20,7 @@ export class SelfController {
   constructor(
     @Inject(AuthGroupsService) private readonly groups: AuthGroupsService,
     @LoginsOf private readonly logins: Logins,
+    @TrustStore private readonly trust: TrustStore,
   ) {}
 
   /** With `?entitlement=can_exec&object=instance/NAME`, it also checks that one right. */
@@ -37,6 +40,13 @@ export class SelfController {
       ...(notes.length === 0 ? {} : { notes }),
       ...(entitlement === null ? {} : { check: await check(caller, entitlement, objectOf(query.get('object') ?? '', caller.project)) }),
     } satisfies AuthSelf);
+  }
+
+  @Get('entitlements')
+  async entitlements(@CallerOf caller: Caller, @QueryOf query: URLSearchParams): Promise<Reply> {
+    const text = query.get('object') ?? '';
+    const object = text === '' ? undefined : objectOf(text, caller.project);
+    return sync(await entitlementsOf(caller, object, (project, feature) => this.trust.effectiveProject(project, feature)));
   }
 }
 

@@ -8,6 +8,7 @@ import { STORE_RULES } from '@incus/db/store/rules.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+import { LoginBrowser } from '../../../../test/fixtures/login-browser.js';
 import { makeMemoryFolder } from '../../../../test/fixtures/memory-folder.js';
 import { openStore } from '../../../../test/fixtures/store.js';
 import { until } from '../../../../test/fixtures/until.js';
@@ -55,6 +56,10 @@ const syslog = { 'logging.a.target.type': 'syslog', 'logging.a.target.address': 
 
 test.each<Parameters<DaemonSlice['ask']>>([
   ['PATCH', '/1.0', { config: syslog }],
+  ['PATCH', '/1.0', { config: { 'core.login_expiry': '1H' } }],
+  ['POST', '/1.0/x-auth/login-links', {}],
+  ['POST', '/1.0/x-auth/passkeys/options', {}],
+  ['POST', '/1.0/x-auth/groups', { name: 'g', members: ['user/bob'] }],
   ['POST', '/1.0/projects', { name: 'p', config: { 'restricted.storage-pools.access': 'pool' } }],
   ['PATCH', '/1.0/projects/default', { config: { 'restricted.storage-pools.access': 'pool' } }],
   ['POST', '/1.0/profiles', { name: 'p', ...topology }],
@@ -66,6 +71,19 @@ test.each<Parameters<DaemonSlice['ask']>>([
   ['POST', '/1.0/instances/v', { migration: true, live: true }],
 ])('%s %s refuses what the previous release lacks', async (method, path, body) => {
   expect(await errorOf(method, path, body)).toMatch(GATED);
+});
+
+test('without their tables there are no logins or passkeys, and groups work', async () => {
+  const browser = new LoginBrowser(await slice.listen(), 'incus.example.org');
+  Object.assign(browser, { proof: 'proof', cookie: '__Host-incus_login_443=secret' });
+  expect([await browser.status(), (await browser.logIn({ token: 'token' })).status]).toEqual([401, 401]);
+  expect(await browser.ok('GET', '/1.0/x-auth/methods')).toEqual({ oidc: false, passkey: false });
+  for (const path of ['/1.0/x-auth/logins', '/1.0/x-auth/passkeys']) {
+    expect(await slice.ok('GET', path)).toEqual([]);
+    expect((await slice.ask('DELETE', `${path}/none`)).status).toBe(404);
+  }
+  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'g' });
+  await slice.ok('DELETE', '/1.0/x-auth/groups/g');
 });
 
 test('containers and profiles take security.nesting, as they did', async () => {

@@ -2,6 +2,7 @@ import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { conflict, notFound } from '@incus/base/fault.js';
+import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
@@ -22,7 +23,7 @@ import { objectsOfServer, serverForWitness } from './witness-routing.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([
-  ...['connection', 'keep-alive', 'host', 'x-incus-authenticated', 'authorization', 'cookie'],
+  ...['connection', 'keep-alive', 'host', 'x-incus-authenticated', 'authorization', 'cookie', LOGIN_PROOF_HEADER],
   ...Object.values(FORWARDED),
 ]);
 
@@ -56,7 +57,8 @@ export class MemberRouter {
     if (caller.identity.kind === 'member') return undefined;
     const { pathname, searchParams } = new URL(url, 'http://member');
     const [version, collection = '', name, ...rest] = pathname.split('/').slice(1).map(decoded);
-    if (version !== '1.0') return undefined;
+    // Logins and passkeys depend on the browser's own connection, and are the same on every member.
+    if (version !== '1.0' || (collection === 'x-auth' && name !== 'self')) return undefined;
     if (!this.thisMember.isClustered) {
       this.refuseTarget(searchParams.get('target') ?? '', collection, name);
       return undefined;

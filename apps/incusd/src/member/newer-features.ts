@@ -65,6 +65,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
   [key('authorization.scriptlet'), 19],
   [key('cluster.upgrade_finalize'), 19],
+  [key('core.login_expiry'), 20],
   [key('operations.retention'), 19],
   [key('oidc.accept_id_tokens'), 19],
   [key('raw.apparmor'), 19],
@@ -93,6 +94,8 @@ export const NEWER_FEATURES = {
   // Release 0.1.0 cannot save, resume or receive a VM with the new devices and CPU models.
   vmHardware: 19,
   witness: 19,
+  // Their tables, and the members `user/NAME` of groups.
+  browserLogins: 20,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

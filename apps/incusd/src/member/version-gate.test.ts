@@ -7,6 +7,11 @@ const gate = (applied: number, ...declared: readonly number[]): VersionGate =>
     () => declared.map((schema, at) => ({ name: `m${at + 2}`, schema })),
   );
 
+test('a later step of the same release is named by its schema', () => {
+  expect(() => gate(19, 19).require('browserLogins', 'log in')).toThrow('it needs version 0.2.0 with schema 20, and member "m2" runs');
+  expect(() => gate(20, 20).require('browserLogins', 'log in')).not.toThrow();
+});
+
 test.each([
   'authorization.scriptlet',
   'restricted.images.servers',

@@ -72,6 +72,8 @@ export class VersionGate {
       older.length === 0
         ? 'the upgrade is not finalized. Run "incus cluster upgrade --finalize" first'
         : `${older.length === 1 ? `member ${names} runs` : `members ${names} run`} an older one. Finish the upgrade first`;
-    throw invalid(`Cannot ${action}: it needs version ${releaseOfSchema(schema)}, and ${remedy}`);
+    const release = releaseOfSchema(schema);
+    const needed = release === releaseOfSchema(this.applied()) ? `${release} with schema ${schema}` : release;
+    throw invalid(`Cannot ${action}: it needs version ${needed}, and ${remedy}`);
   }
 }

@@ -20,7 +20,8 @@ export interface AuthGroupPut {
   description: string;
   /**
    * `oidc/NAME`: a user who logs in with OIDC; `claim/NAME`: every user in that group at the issuer;
-   * `tls/FINGERPRINT`: a restricted client certificate; `token/NAME`: a program with that token.
+   * `tls/FINGERPRINT`: a restricted client certificate; `token/NAME`: a program with that token;
+   * `user/NAME`: a person who logs in by link or passkey.
    */
   members: string[];
   roles: AuthRole[];
@@ -31,7 +32,7 @@ export interface AuthGroupsPost extends AuthGroupPost, AuthGroupPut {}
 
 /** `/1.0/x-auth/self`: the caller, and what it may do. */
 export interface AuthSelf {
-  /** As in {@link AuthGroupPut.members}; `unix/NAME` on the server itself. */
+  /** As in {@link AuthGroupPut.members}; `unix/NAME` on the server itself, `admin/NAME` in a browser that such a user logged in. */
   id: string;
   groups: string[];
   /** Of the groups. Who may do everything is admin of the server. */

@@ -17,9 +17,9 @@ export interface AuthMethods {
 
 /** `POST /1.0/x-auth/login-links`. */
 export interface AuthLoginLinksPost {
-  /** Whom the browser logs in as. Empty: the caller. */
+  /** Whom the browser logs in as: `user/NAME` or `tls/FINGERPRINT`. Empty: the caller, unless that is an OIDC user or a token. */
   identity: string;
-  /** How long the login lasts, such as `12H`. Empty: the server's default. */
+  /** How long the login lasts, such as `12H`. Empty: the server's default. With a value, the login cannot register a passkey. */
   expiry: string;
 }
 

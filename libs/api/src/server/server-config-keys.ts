@@ -1,6 +1,7 @@
 /** Every server configuration key of 6.0, in the order of its documentation. */
 
 import { splitHostPort } from '@incus/base/host-port.js';
+import { loginLifetimeError } from '../access/login-lifetime.js';
 import { expiryError } from '../values/expiry.js';
 import { parseIp } from '../values/address.js';
 import { parseInteger, quote } from '../values/go-text.js';
@@ -157,6 +158,7 @@ const KEYS = {
   'core.https_allowed_origin': global({ check: oneLine }),
   'core.https_allowed_websocket_origin': global({ check: oneLine }),
   'core.https_trusted_proxy': global({ check: optional(listOf(isIp)) }),
+  'core.login_expiry': global({ default: '12H', check: optional(loginLifetimeError) }),
   'core.metrics_address': listener(),
   'core.metrics_authentication': global({ type: 'bool', default: 'true' }),
   'core.proxy_http': global({ sensitive: true, check: oneLine }),

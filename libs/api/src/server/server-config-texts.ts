@@ -56,6 +56,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.https_allowed_websocket_origin':
     'Origins whose pages may open websockets with the certificate of the browser, separated by commas; `*` allows every page.',
   'core.https_trusted_proxy': 'Addresses of proxies that send the addresses of clients in the PROXY protocol, separated by commas.',
+  'core.login_expiry': 'How long a [login by link or passkey](browser-login.md) lasts, such as `30M` or `7d`; at most one year.',
   'core.metrics_address': 'Address and port for metrics only.',
   'core.metrics_authentication': 'Whether metrics need a client certificate.',
   'core.proxy_http':

@@ -17,6 +17,7 @@ import { migration as networkOverlays } from './0016-network-overlays.js';
 import { migration as networkAddressSets } from './0017-network-address-sets.js';
 import { migration as remoteNetworkPeers } from './0018-remote-network-peers.js';
 import { migration as release02 } from './0019-release-0.2.js';
+import { migration as authLogins } from './0020-auth-logins.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -39,6 +40,7 @@ export const migrations: readonly Migration[] = [
   networkAddressSets,
   remoteNetworkPeers,
   release02,
+  authLogins,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */

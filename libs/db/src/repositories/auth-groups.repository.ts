@@ -5,7 +5,7 @@ import type { Tx, View } from '../store/store.js';
 import { ONLY_ON_NODE } from './nodes.repository.js';
 
 /** Who is in a group: see `AuthGroupPut.members`. */
-export const MEMBER_KINDS = ['oidc', 'claim', 'tls', 'token'] as const;
+export const MEMBER_KINDS = ['oidc', 'claim', 'tls', 'token', 'user'] as const;
 export type MemberKind = (typeof MEMBER_KINDS)[number];
 
 export interface GroupMember {
@@ -146,7 +146,7 @@ interface MemberKeys {
 
 /** Certificates and tokens are referred to by their row: whoever gets the same name later does not inherit anything. */
 function memberKeys(view: View, { kind, name }: GroupMember): MemberKeys {
-  if (kind === 'oidc' || kind === 'claim') return { name, certificate: null, token: null };
+  if (kind !== 'tls' && kind !== 'token') return { name, certificate: null, token: null };
   const isToken = kind === 'token';
   const row = isToken
     ? view.get<{ id: number }>('SELECT id FROM auth_tokens WHERE name = ?', name)

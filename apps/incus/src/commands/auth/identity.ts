@@ -12,7 +12,8 @@ const IDENTITIES = `Identities:
   oidc/NAME         a user who logs in with OIDC
   claim/GROUP       every user in that group at the OIDC issuer
   tls/FINGERPRINT   a restricted client certificate
-  token/NAME        an API token`;
+  token/NAME        an API token
+  user/NAME         a person who logs in by link or passkey (incus auth login-link)`;
 
 const add = command({
   name: 'add',

@@ -25,7 +25,7 @@ Objects:
   storage_pool/NAME               a storage pool`;
 
 /** @param project Of objects that are in one. */
-function objectOf(text: string, project: string): Omit<AuthRole, 'role'> {
+export function objectOf(text: string, project: string): Omit<AuthRole, 'role'> {
   const at = text.indexOf('/');
   const [type, name] = at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
   if (type !== 'server' && name === '')
@@ -34,7 +34,7 @@ function objectOf(text: string, project: string): Omit<AuthRole, 'role'> {
   return { type, project: isOfServer ? '' : type === 'project' ? name : project, name };
 }
 
-const isSame = (one: AuthRole, other: AuthRole): boolean =>
+export const isSame = (one: AuthRole, other: AuthRole): boolean =>
   (['role', 'type', 'project', 'name'] as const).every((field) => one[field] === other[field]);
 
 /** The object of a role. */

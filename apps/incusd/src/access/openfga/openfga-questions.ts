@@ -36,6 +36,7 @@ const ALWAYS: Readonly<Record<string, readonly Question[]>> = {
     'can_view storage_volume',
     'can_view storage_bucket',
   ],
+  'x-auth': ['can_edit server'],
 };
 
 const INSTANCE_FILES: readonly Question[] = ['can_access_files instance', 'can_edit instance'];

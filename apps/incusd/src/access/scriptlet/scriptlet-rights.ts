@@ -16,7 +16,7 @@ import type { ScriptletRequest } from './request-details.js';
 import { ScriptletAuthorizer } from './scriptlet-authorizer.js';
 
 /** The Unix socket and the members themselves are not subject to it, so a wrong scriptlet can always be corrected. */
-const SUBJECT_PROTOCOLS: ReadonlySet<string> = new Set(['tls', 'oidc', 'token']);
+const SUBJECT_PROTOCOLS: ReadonlySet<string> = new Set(['tls', 'oidc', 'token', 'user', 'admin']);
 
 /** All connections are ended together. */
 const EVERYBODY = '';

@@ -17,6 +17,7 @@ import {
   ROLE_TYPES,
   updateAuthGroup,
 } from '@incus/db/repositories/auth-groups.repository.js';
+import { forgetUsersWithoutGroup } from '@incus/db/repositories/auth-holders.js';
 import { listAuthTokens } from '@incus/db/repositories/auth-tokens.repository.js';
 import { getCertificate, listCertificates } from '@incus/db/repositories/certificates.repository.js';
 import { readServerConfig, writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
@@ -25,8 +26,9 @@ import { type Caller, limitsOf } from '../../access/caller.js';
 import { type Role, ROLES } from '../../access/entitlements.js';
 import { OpenFgaAuthorizer } from '../../access/openfga/openfga-authorizer.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
 import { StoreOf } from '../../store.port.js';
-import { checkIdentityName } from '../identity-name.js';
+import { checkIdentityName, checkUserName } from '../identity-name.js';
 
 const EVERYTHING: AuthRole = { role: 'admin', type: 'server', project: '', name: '' };
 
@@ -35,7 +37,10 @@ const MODE = 'authorization.client.oidc';
 /** `/1.0/x-auth`: groups of people and programs, and what they may do. */
 @Injectable()
 export class AuthGroupsService {
-  constructor(@StoreOf private readonly store: Store) {}
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+  ) {}
 
   async list(): Promise<AuthGroup[]> {
     return this.store.read((view) => listAuthGroups(view).map(render));
@@ -80,7 +85,7 @@ export class AuthGroupsService {
           'precondition',
           `Creating the first group would remove your own access. Create it on the server or with a client certificate, or set ${MODE} first`,
         );
-      insertAuthGroup(tx, post.name, contentOf(tx, post));
+      insertAuthGroup(tx, post.name, this.gated(contentOf(tx, post)));
       if (isFirst) await writeServerConfig(tx, { [MODE]: 'groups' });
       tx.emit(groupEvent(caller, 'created', post.name));
     });
@@ -90,7 +95,8 @@ export class AuthGroupsService {
   async update(caller: Caller, name: string, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
     await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
-      updateAuthGroup(tx, group.id, contentOf(tx, change(render(group)), group));
+      updateAuthGroup(tx, group.id, this.gated(contentOf(tx, change(render(group)), group)));
+      if (hasUsers(group)) forgetUsersWithoutGroup(tx);
       tx.emit(groupEvent(caller, 'updated', name));
     });
   }
@@ -105,11 +111,20 @@ export class AuthGroupsService {
 
   async remove(caller: Caller, name: string): Promise<void> {
     await this.store.transaction(async (tx) => {
-      deleteAuthGroup(tx, getAuthGroup(tx, name).id);
+      const group = getAuthGroup(tx, name);
+      deleteAuthGroup(tx, group.id);
+      if (hasUsers(group)) forgetUsersWithoutGroup(tx);
       tx.emit(groupEvent(caller, 'deleted', name));
     });
   }
+
+  private gated(content: AuthGroupContent): AuthGroupContent {
+    if (hasUsers(content)) this.peers.gate.require('browserLogins', 'add a member user/NAME to a group');
+    return content;
+  }
 }
+
+const hasUsers = ({ members }: AuthGroupContent): boolean => members.some(({ kind }) => kind === 'user');
 
 const idOf = ({ kind, name }: GroupMember): string => `${kind}/${name}`;
 
@@ -131,7 +146,8 @@ function memberOf(view: View, text: string): GroupMember {
   const at = text.indexOf('/');
   const [kind, name] = [text.slice(0, at) as MemberKind, text.slice(at + 1)];
   if (!MEMBER_KINDS.includes(kind) || name === '')
-    throw invalid(`Invalid member ${quote(text)}: write oidc/NAME, claim/GROUP, tls/FINGERPRINT or token/NAME`);
+    throw invalid(`Invalid member ${quote(text)}: write oidc/NAME, claim/GROUP, tls/FINGERPRINT, token/NAME or user/NAME`);
+  if (kind === 'user') checkUserName(name);
   if (kind !== 'tls') return { kind, name };
   const certificate = getCertificate(view, name);
   if (!certificate.restricted)

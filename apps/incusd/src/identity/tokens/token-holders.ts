@@ -15,7 +15,7 @@ export const TOKEN_PREFIX = 'incus_';
 const USE_RECORDED_MS = 10 * 60_000;
 
 /** Node's timers cannot wait longer. */
-const TIMER_MAX_MS = 2 ** 31 - 1;
+export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 export const hashOf = (secret: string): string => createHash('sha256').update(secret).digest('hex');
 

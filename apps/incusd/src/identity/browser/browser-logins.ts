@@ -1,0 +1,79 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Fault } from '@incus/base/fault.js';
+import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/auth-logins.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Identity } from '../../access/caller.js';
+import { TlsConnections } from '../../access/tls-connections.js';
+import type { TrustStore } from '../../access/trust.js';
+import type { VersionGate } from '../../member/version-gate.js';
+import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
+import { cookieSecretsOf } from './login-cookie.js';
+
+const shown = new WeakMap<IncomingMessage, AuthLoginRecord>();
+
+/** @returns Undefined unless the request came with a login by link or passkey. */
+export const browserLoginOf = (request: IncomingMessage): AuthLoginRecord | undefined => shown.get(request);
+
+const refused = (): Fault => new Fault('unauthenticated', 'This login is invalid, has expired or was revoked. Log in again');
+
+/** Recognizes browsers that logged in by link or passkey, and closes their connections when the login ends. */
+export class BrowserLogins {
+  private readonly connections = new TlsConnections();
+  /** The logins that were used on this member, by UUID, each with the timer of its expiry. */
+  private readonly used = new Map<string, NodeJS.Timeout>();
+
+  constructor(
+    private readonly store: Store,
+    private readonly trust: TrustStore,
+    private readonly gate: VersionGate,
+  ) {
+    const checkAll = (): void => [...this.used.keys()].forEach((uuid) => this.check(uuid));
+    store.watch(({ changes }) => void (changes.some(({ table }) => table === 'auth_logins') && checkAll()), { onGap: checkAll });
+  }
+
+  /** @param response Undefined for a connection that is being upgraded. @throws Fault `unauthenticated`, `unavailable` */
+  async holder(proof: string, request: IncomingMessage, response: ServerResponse | undefined): Promise<Identity> {
+    const find = (view: View): AuthLoginRecord | undefined => this.find(view, 'proof_hash', hashOf(proof));
+    const secrets = cookieSecretsOf(request);
+    let login = this.store.readNow(find);
+    if (login === undefined && secrets.length > 0) {
+      // The login may have been created on another member a moment ago.
+      await this.store.read(() => undefined);
+      login = this.store.readNow(find);
+    }
+    if (login === undefined || !secrets.map(hashOf).includes(login.cookieHash)) throw refused();
+    const identity = this.identityOf(login, request, response);
+    this.connections.use(login.uuid, request, response);
+    if (!this.used.has(login.uuid)) this.awaitExpiry(login.uuid, Date.parse(login.expiresAt));
+    shown.set(request, login);
+    return identity;
+  }
+
+  /** A login stores no rights: they are those that its holder has now. */
+  private identityOf({ kind, holder: name }: AuthLoginRecord, request: IncomingMessage, response: ServerResponse | undefined): Identity {
+    const { groups } = this.trust;
+    if (kind === 'admin') return { kind, name };
+    if (kind === 'user') return { kind, name, roles: groups.admit({ kind, name }, request, response) ?? groups.of([]) };
+    if (this.trust.admitKey(name, request, response) === undefined) throw refused();
+    return { kind, fingerprint: name, isLogin: true };
+  }
+
+  private find(view: View, column: 'uuid' | 'proof_hash', value: string): AuthLoginRecord | undefined {
+    return this.gate.has('browserLogins') ? findAuthLogin(view, new Date().toISOString(), column, value) : undefined;
+  }
+
+  private awaitExpiry(uuid: string, endMs: number): void {
+    const onTime = (): void => (endMs <= Date.now() ? this.end(uuid) : this.awaitExpiry(uuid, endMs));
+    this.used.set(uuid, setTimeout(onTime, Math.min(endMs - Date.now(), TIMER_MAX_MS)).unref());
+  }
+
+  private check(uuid: string): void {
+    if (this.store.readNow((view) => this.find(view, 'uuid', uuid)) === undefined) this.end(uuid);
+  }
+
+  private end(uuid: string): void {
+    clearTimeout(this.used.get(uuid));
+    this.used.delete(uuid);
+    this.connections.dropBusy(uuid);
+  }
+}

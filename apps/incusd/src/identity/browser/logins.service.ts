@@ -1,0 +1,125 @@
+import { randomBytes, randomUUID } from 'node:crypto';
+import { Injectable } from '@nestjs/common';
+import { Fault, invalid, notFound } from '@incus/base/fault.js';
+import type { AuthLogin } from '@incus/api/access/auth-login.js';
+import { loginLifetimeMs } from '@incus/api/access/login-lifetime.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { Holder } from '@incus/db/repositories/auth-holders.js';
+import {
+  type AuthLoginRecord,
+  deleteAuthLogin,
+  findAuthLogin,
+  insertAuthLogin,
+  listAuthLogins,
+} from '@incus/db/repositories/auth-logins.repository.js';
+import { passkeysOf } from '@incus/db/repositories/auth-passkeys.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import { TrustStore } from '../../access/trust.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { StoreOf } from '../../store.port.js';
+import { hashOf } from '../tokens/token-holders.js';
+import { endOfHolder, idOf, managedBy } from './holders.js';
+import type { Visitor } from './visitor.js';
+
+/** What a link or passkey entitles a browser to. */
+export interface Grant extends Pick<AuthLoginRecord, 'method' | 'passkeyId' | 'parentId' | 'isTemporary'> {
+  readonly holder: Holder;
+  readonly endMs: number;
+}
+
+/** The secrets are here and in the browser, and nowhere else. */
+export interface NewLogin {
+  readonly proof: string;
+  readonly cookie: string;
+  readonly expiresAt: string;
+}
+
+export const newSecret = (): string => randomBytes(32).toString('base64url');
+
+export const loginFailed = (reason: string): Fault => new Fault('unauthenticated', `Failed to log in: ${reason}`);
+
+/** Puts an attempt to log in under the name of the person. */
+export const auditAs = (visitor: Visitor, { kind, holder }: Holder): void => visitor.audit({ user: holder, protocol: kind });
+
+/** `/1.0/x-auth/logins`: creates, lists and ends the logins of browsers. */
+@Injectable()
+export class AuthLoginsService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @TrustStore private readonly trust: TrustStore,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  defaultLifetimeMs(from: Date): number {
+    return loginLifetimeMs(new ServerConfigValues(serverConfigNow(this.store)).text('core.login_expiry'), from);
+  }
+
+  /** @param redeem Uses up the link or challenge, in the transaction that creates the login. @throws Fault `unauthenticated` */
+  async create(visitor: Visitor, redeem: (tx: Tx, now: Date) => Grant): Promise<NewLogin> {
+    const [uuid, proof, cookie, now] = [randomUUID(), newSecret(), newSecret(), new Date()];
+    const { address } = visitor.caller.requestor;
+    const expiresAt = await this.store.transaction(async (tx) => {
+      const { holder, endMs, ...grant } = redeem(tx, now);
+      const end = new Date(Math.min(endMs, endOfHolder(tx, this.trust, holder)));
+      if (end <= now) throw loginFailed(`the certificate of ${quote(idOf(holder))} has expired or was revoked`);
+      insertAuthLogin(tx, {
+        ...{ ...holder, ...grant, uuid, proofHash: hashOf(proof), cookieHash: hashOf(cookie), address, userAgent: visitor.userAgent },
+        ...{ createdAt: now.toISOString(), expiresAt: end.toISOString() },
+      });
+      const requestor = { username: holder.holder, protocol: holder.kind, address };
+      tx.emit(lifecycleEvent({ requestor }, { action: 'auth-login-created', path: ['x-auth', 'logins', uuid] }));
+      return end.toISOString();
+    });
+    visitor.audit({ objects: [`/1.0/x-auth/logins/${uuid}`] });
+    return { proof, cookie, expiresAt };
+  }
+
+  async list({ caller, login }: Visitor): Promise<AuthLogin[]> {
+    if (!this.peers.gate.has('browserLogins')) return [];
+    const logins = await this.store.read((view) => listAuthLogins(view, new Date().toISOString()));
+    return logins.filter(managedBy(caller)).map((found) => render(found, found.id === login?.id));
+  }
+
+  /** Warns of passkeys that the login may have registered: they outlive it. @throws Fault `not-found` */
+  async revoke(visitor: Visitor, uuid: string): Promise<void> {
+    const login = await this.end(visitor, uuid);
+    visitor.audit({ objects: [idOf(login)] });
+    const newer = this.store.readNow((view) => passkeysOf(view, login)).filter(({ createdAt }) => createdAt > login.createdAt);
+    for (const { name, uuid: id } of newer)
+      visitor.caller.warn?.(
+        `Passkey ${quote(name)} was registered after this login, and still works. To delete it: incus auth passkey delete ${id}`,
+      );
+  }
+
+  /** @throws Fault `invalid` for a caller that is known in a different way */
+  async logOut(visitor: Visitor): Promise<void> {
+    if (visitor.login === undefined) throw invalid('Cannot log out: the request did not come with a login by link or passkey');
+    await this.end(visitor, visitor.login.uuid);
+    visitor.audit({ objects: [`/1.0/x-auth/logins/${visitor.login.uuid}`] });
+  }
+
+  private end({ caller }: Visitor, uuid: string): Promise<AuthLoginRecord> {
+    const [now, hasTables, isManaged] = [new Date().toISOString(), this.peers.gate.has('browserLogins'), managedBy(caller)];
+    return this.store.transaction(async (tx) => {
+      const login = hasTables ? findAuthLogin(tx, now, 'uuid', uuid) : undefined;
+      if (login === undefined || !isManaged(login)) throw notFound(`Login ${quote(uuid)} not found`);
+      deleteAuthLogin(tx, login.id);
+      tx.emit(lifecycleEvent(caller, { action: 'auth-login-deleted', path: ['x-auth', 'logins', uuid] }));
+      return login;
+    });
+  }
+}
+
+const render = (login: AuthLoginRecord, current: boolean): AuthLogin => ({
+  id: login.uuid,
+  identity: idOf(login),
+  method: login.method,
+  address: login.address,
+  user_agent: login.userAgent,
+  created_at: login.createdAt,
+  expires_at: login.expiresAt,
+  current,
+});
