@@ -1,5 +1,7 @@
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import type { InstanceGlance, InstanceSummary } from '@incus/api/instances/instance-summary.js';
@@ -43,6 +45,21 @@ test('one member answers for all, and a target chooses the server', async () => 
   await prefill(2, undefined, 5, 777);
   expect(cpuOf('server?range=month&target=m2')).toContain(777);
   expect(cpuOf('server?range=month')).not.toContain(777);
+});
+
+test('a long list arrives compressed', () => {
+  const description = 'long '.repeat(4000);
+  cluster.ok(1, 'config', 'set', 'c3', '--property', `description=${description}`);
+  const socket = join(cluster.member(1).dir, 'unix.socket');
+  const body = execFileSync('curl', [
+    '-sf',
+    '--unix-socket',
+    socket,
+    '-H',
+    'Accept-Encoding: gzip',
+    'http://incus/1.0/x-instances?name=c3',
+  ]);
+  expect(JSON.parse(gunzipSync(body).toString())).toMatchObject({ metadata: [{ description }] });
 });
 
 test('after a move the history has both parts, and a deletion removes both', async () => {

@@ -1,4 +1,5 @@
 import { promisify } from 'node:util';
+import { constants, gzip } from 'node:zlib';
 import { syncEnvelope } from '@incus/api/values/envelope.js';
 import { raw, type Reply } from './reply.js';
 
@@ -11,7 +12,6 @@ export async function compressedSync(metadata: unknown, acceptEncoding: string |
   const headers = { vary: 'accept-encoding' };
   if (plain.length < WORTH_BYTES || !acceptsGzip(acceptEncoding ?? ''))
     return raw({ body: plain, contentType: 'application/json', headers });
-  const { constants, gzip } = await import('node:zlib');
   const body = await promisify(gzip)(plain, { level: constants.Z_BEST_SPEED, chunkSize: 256 * 1024 });
   return raw({ body, contentType: 'application/json', headers: { ...headers, 'content-encoding': 'gzip' } });
 }
