@@ -1,7 +1,7 @@
 import type { ClusterMemberJoinToken } from '@incus/api/cluster/cluster.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import { bareToken } from './token-text.js';
+import { bareToken, encodeToken } from './token-text.js';
 import { goType } from './trust-token.js';
 
 /** Reads the base64 text handed out by `cluster add`, or says what is wrong with it. */
@@ -19,7 +19,7 @@ export function decodeJoinToken(text: string): ClusterMemberJoinToken | string {
   return token as ClusterMemberJoinToken;
 }
 
-export const encodeJoinToken = (token: ClusterMemberJoinToken): string => Buffer.from(JSON.stringify(token)).toString('base64');
+export const encodeJoinToken = (token: ClusterMemberJoinToken): string => encodeToken(token);
 
 /** The token that an operation of `POST /1.0/cluster/members` stands for, or why it is none. */
 export function joinTokenOf(operation: Operation): ClusterMemberJoinToken | string {

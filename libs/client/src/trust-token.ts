@@ -1,6 +1,6 @@
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import { bareToken } from './token-text.js';
+import { bareToken, encodeToken } from './token-text.js';
 
 /** What a trust token says: where the server is, how to recognise it, and the secret that makes it trust us. */
 export interface TrustToken {
@@ -25,7 +25,7 @@ export function decodeTrustToken(given: string): TrustToken | undefined {
   return complete ? (token as TrustToken) : undefined;
 }
 
-export const encodeTrustToken = (token: TrustToken): string => Buffer.from(JSON.stringify(token)).toString('base64');
+export const encodeTrustToken = (token: TrustToken): string => encodeToken(token);
 
 /** The token that an operation of `POST /1.0/certificates` stands for, or why it is none. */
 export function trustTokenOf(operation: Operation): TrustToken | string {

@@ -1,7 +1,7 @@
+import { nameOf, RollingUpgrade, UPGRADE_DEFAULTS } from '@incus/client/rolling-upgrade.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, intFlag } from '../../cli/flags.js';
 import { printLine } from '../../output/stdio.js';
-import { RollingUpgrade } from './rolling-upgrade.js';
 
 export const upgrade = command({
   name: 'upgrade',
@@ -21,8 +21,8 @@ cluster.upgrade_finalize is "manual", with --finalize.`,
   flags: {
     'dry-run': boolFlag('Show the order and the commands, and change nothing'),
     finalize: boolFlag('Take the schema step; afterwards no member can go back'),
-    settle: intFlag('Seconds that an upgraded member must serve before the next one begins', { initial: 10 }),
-    timeout: intFlag('Seconds that the upgrade of one member may take', { initial: 900 }),
+    settle: intFlag('Seconds that an upgraded member must serve before the next one begins', { initial: UPGRADE_DEFAULTS.settleSeconds }),
+    timeout: intFlag('Seconds that the upgrade of one member may take', { initial: UPGRADE_DEFAULTS.timeoutSeconds }),
   },
   async run({ cli, args, flags }) {
     if (flags.settle < 0 || flags.timeout <= flags.settle)
@@ -32,8 +32,15 @@ cluster.upgrade_finalize is "manual", with --finalize.`,
     if (name !== '') throw new Error(`Unexpected argument ${JSON.stringify(name)}: this command upgrades all members of a remote`);
     await client.requireExtension('x_upgrade');
     const say = (line: string): void => void (cli.quiet || printLine(line));
-    const rolling = new RollingUpgrade(client, { settleMs: flags.settle * 1000, timeoutMs: flags.timeout * 1000, say });
-    if (flags.finalize) await rolling.finalize(flags['dry-run']);
-    else await rolling.run(flags['dry-run']);
+    const rolling = new RollingUpgrade(client, {
+      settleMs: flags.settle * 1000,
+      timeoutMs: flags.timeout * 1000,
+      onMember: (member, phase) =>
+        say(phase === 'begun' ? `Upgrading ${nameOf(member)} from ${member.release}` : `Upgraded ${nameOf(member)} to ${member.release}`),
+    });
+    if (flags.finalize) return say(await rolling.finalize(flags['dry-run']));
+    const plan = await rolling.checkedPlan();
+    if (!flags['dry-run'] || plan.steps.length === 0) return say(await rolling.run(plan));
+    for (const step of plan.steps) say(`Would upgrade ${nameOf(step.member)} from ${step.member.release}: ${step.command}`);
   },
 });

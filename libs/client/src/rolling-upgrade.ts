@@ -1,8 +1,7 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
 import type { UpgradeCommand, UpgradeMember, UpgradeState } from '@incus/api/cluster/upgrade.js';
 import { messageOf } from '@incus/base/fault.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
-import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
+import type { CallOptions, Versioned } from './calls.js';
 
 const LOOK_MS = 250;
 /** A member whose command has ended must be back within this time, plus the settle time. */
@@ -10,70 +9,104 @@ const RETURN_MS = 120_000;
 /** The last member declares its version and takes the step in the background. */
 const STEP_MS = 10_000;
 
-interface Options {
-  readonly settleMs: number;
-  readonly timeoutMs: number;
-  readonly say: (line: string) => void;
+export const UPGRADE_DEFAULTS = { settleSeconds: 10, timeoutSeconds: 900 } as const;
+
+/** The part of `IncusClient` and `FetchClient` that an upgrade needs. */
+export interface UpgradeClient {
+  get<T>(url: string, options?: CallOptions): Promise<Versioned<T>>;
+  call(method: string, url: string, options?: CallOptions): Promise<unknown>;
 }
 
-/** Leads an upgrade from the client, which outlives the restart of every daemon. It keeps no state: a second run resumes. */
+export interface UpgradeOptions {
+  readonly settleMs: number;
+  readonly timeoutMs: number;
+  /** Called before a member is upgraded, and afterwards with its new release. */
+  readonly onMember: (member: UpgradeMember, phase: 'begun' | 'done') => void;
+}
+
+export interface UpgradePlan {
+  readonly state: UpgradeState;
+  /** In the order of the upgrade. Empty if only the schema step is left. */
+  readonly steps: readonly { readonly member: UpgradeMember; readonly command: string }[];
+  /** Everything that would stop the upgrade halfway. */
+  readonly problems: readonly string[];
+}
+
+/** A member failed, and the members after it were not upgraded. */
+export class UpgradeStopped extends Error {
+  constructor(
+    readonly member: UpgradeMember,
+    readonly reason: string,
+    /** How to go back, or why no member can. */
+    readonly wayBack: string,
+  ) {
+    super(`The upgrade stopped at ${nameOf(member)}: ${reason}\nMend the cause and run "incus cluster upgrade" again. ${wayBack}`);
+  }
+}
+
+/**
+ * Leads an upgrade from the client, which outlives the restart of every daemon. It keeps no state: a second run resumes.
+ * The web console uses it too, so it imports nothing from Node.
+ */
 export class RollingUpgrade {
   constructor(
-    private readonly client: IncusClient,
-    private readonly options: Options,
+    private readonly client: UpgradeClient,
+    private readonly options: UpgradeOptions,
   ) {}
 
-  async run(isDryRun: boolean): Promise<void> {
-    const { say } = this.options;
-    let state = await this.state();
-    if (isUniform(state) && !isFinal(state)) return say(summaryOf(state));
-    const newest = newestOf(state);
-    let pending = state.members.filter(({ schema }) => isUniform(state) || schema < newest).map(({ name }) => name);
-    const commands = await this.check(state, pending);
-    if (isDryRun) {
-      for (const member of inOrder(state, pending))
-        say(`Would upgrade ${nameOf(member)} from ${member.release}: ${commands.get(member.name)}`);
-      return;
+  async plan(): Promise<UpgradePlan> {
+    const state = await this.state();
+    if (awaitsFinalize(state)) return { state, steps: [], problems: [] };
+    const problems = state.members
+      .filter((member) => !member.is_serving)
+      .map((member) => `${nameOf(member)} does not serve. Start or remove it`);
+    const pending = state.members.filter(({ schema }) => isUniform(state) || schema < newestOf(state)).map(({ name }) => name);
+    const steps = [];
+    for (const member of inOrder(state, pending)) {
+      const found = member.is_serving && member.boot !== '' ? await this.commandOf(member) : undefined;
+      steps.push({ member, command: found?.command ?? '' });
+      if (!member.is_serving) continue;
+      if (found === undefined) problems.push(`${nameOf(member)} runs ${member.release}, which has no upgrade command. Upgrade it by hand`);
+      else if (found.command === '') problems.push(`${nameOf(member)} has no upgrade command. Set INCUS_UPGRADE_COMMAND for its daemon`);
+      else if (found.status === 'running') problems.push(`${nameOf(member)} is still running its upgrade command. Wait for it`);
     }
+    return { state, steps, problems };
+  }
+
+  /** As {@link plan}. @throws Error that lists its problems */
+  async checkedPlan(): Promise<UpgradePlan> {
+    const plan = await this.plan();
+    if (plan.problems.length > 0) throw new Error(`Cannot upgrade:\n${plan.problems.map((problem) => `  ${problem}`).join('\n')}`);
+    return plan;
+  }
+
+  /** @returns A sentence about the result. @throws UpgradeStopped */
+  async run(plan: UpgradePlan): Promise<string> {
+    let { state } = plan;
+    let pending = plan.steps.map(({ member }) => member.name);
+    if (pending.length === 0) return summaryOf(state);
     for (let isFirst = isUniform(state); ; isFirst = false) {
       const [member] = inOrder(state, pending);
       if (member === undefined) break;
       pending = pending.filter((name) => name !== member.name);
-      say(`Upgrading ${nameOf(member)} from ${member.release}`);
+      this.options.onMember(member, 'begun');
       const before = state;
       state = await this.upgrade(member).catch((error: unknown) => this.stop(member, before, messageOf(error)));
       const after = state.members.find(({ name }) => name === member.name) ?? member;
-      if (after.boot === member.boot && isFirst)
-        return say(`Nothing to upgrade: the command of ${nameOf(member)} installed no other version`);
+      if (after.boot === member.boot && isFirst) return `Nothing to upgrade: the command of ${nameOf(member)} installed no other version`;
       if (after.boot === member.boot) await this.stop(member, before, 'its command succeeded, but did not restart the daemon');
       if (after.schema < newestOf(state)) await this.stop(member, before, `it runs ${after.release}, and other members a newer version`);
-      say(`Upgraded ${nameOf(member)} to ${after.release}`);
+      this.options.onMember(after, 'done');
     }
     for (const endMs = Date.now() + STEP_MS; state.finalize === 'auto' && !isFinal(state) && Date.now() < endMs; await pause(LOOK_MS))
       state = await this.state();
-    say(summaryOf(state));
+    return summaryOf(state);
   }
 
-  async finalize(isDryRun: boolean): Promise<void> {
-    if (!isDryRun) await this.client.post('/1.0/x-upgrade/finalize', {});
-    this.options.say(summaryOf(await this.state()));
-  }
-
-  /** Everything that would stop the upgrade halfway. @returns The command of each member. */
-  private async check(state: UpgradeState, pending: readonly string[]): Promise<ReadonlyMap<string, string>> {
-    const problems = state.members
-      .filter((member) => !member.is_serving)
-      .map((member) => `${nameOf(member)} does not serve. Start or remove it`);
-    const commands = new Map<string, string>();
-    for (const member of inOrder(state, pending).filter(({ is_serving }) => is_serving)) {
-      const found = member.boot === '' ? undefined : await this.commandOf(member);
-      if (found === undefined) problems.push(`${nameOf(member)} runs ${member.release}, which has no upgrade command. Upgrade it by hand`);
-      else if (found.command === '') problems.push(`${nameOf(member)} has no upgrade command. Set INCUS_UPGRADE_COMMAND for its daemon`);
-      else if (found.status === 'running') problems.push(`${nameOf(member)} is still running its upgrade command. Wait for it`);
-      commands.set(member.name, found?.command ?? '');
-    }
-    if (problems.length > 0) throw new Error(`Cannot upgrade:\n${problems.map((problem) => `  ${problem}`).join('\n')}`);
-    return commands;
+  /** @returns A sentence about the result. */
+  async finalize(isDryRun: boolean): Promise<string> {
+    if (!isDryRun) await this.client.call('POST', '/1.0/x-upgrade/finalize', { body: {} });
+    return summaryOf(await this.state());
   }
 
   /** @returns The state once all members have served for the settle time without a restart, and no health finding has become critical. */
@@ -81,7 +114,7 @@ export class RollingUpgrade {
     const { settleMs, timeoutMs } = this.options;
     const endMs = Date.now() + timeoutMs;
     const known = new Set((await this.criticalFindings()).map(keyOf));
-    await this.client.post('/1.0/x-upgrade/command', {}, { query: targetOf(member) });
+    await this.client.call('POST', '/1.0/x-upgrade/command', { body: {}, query: targetOf(member) });
     const ended = await this.commandEnded(member, endMs);
     if (ended.status === 'failed') throw new Error(`its command failed:\n${ended.output.trimEnd()}`);
     let stable: { readonly boots: string; readonly sinceMs: number } | undefined;
@@ -118,7 +151,7 @@ export class RollingUpgrade {
       now.schema > before.schema
         ? `The cluster has taken its schema step, so no member can go back. Repair ${nameOf(member)} on version ${now.release}.`
         : `To go back, install version ${before.release} again on each member that was upgraded, such as with "apt-get install --allow-downgrades".`;
-    throw new Error(`The upgrade stopped at ${nameOf(member)}: ${reason}\nMend the cause and run "incus cluster upgrade" again. ${way}`);
+    throw new UpgradeStopped(member, reason, way);
   }
 
   private async state(member?: UpgradeMember): Promise<UpgradeState> {
@@ -146,12 +179,15 @@ async function poll<T>(endMs: number, ask: () => Promise<T>): Promise<T> {
   }
 }
 
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const targetOf = (member: UpgradeMember | undefined): { target: string | undefined } => ({ target: member?.name || undefined });
-const nameOf = ({ name }: UpgradeMember): string => (name === '' ? 'this server' : `member ${JSON.stringify(name)}`);
+export const nameOf = ({ name }: UpgradeMember): string => (name === '' ? 'this server' : `member ${JSON.stringify(name)}`);
 const keyOf = ({ check, member, entity_url }: HealthFinding): string => JSON.stringify([check, member, entity_url]);
 const newestOf = ({ members }: UpgradeState): number => Math.max(...members.map(({ schema }) => schema));
 const isUniform = (state: UpgradeState): boolean => state.members.every(({ schema }) => schema === newestOf(state));
 const isFinal = (state: UpgradeState): boolean => state.schema >= newestOf(state);
+/** All members are upgraded, and can still go back. */
+export const awaitsFinalize = (state: UpgradeState): boolean => isUniform(state) && !isFinal(state);
 
 /** The leader is last, so that the lead changes only once. */
 const inOrder = ({ members }: UpgradeState, names: readonly string[]): UpgradeMember[] =>
