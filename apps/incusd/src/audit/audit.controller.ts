@@ -15,12 +15,13 @@ const LIMIT_USUAL = '100';
 export class AuditController {
   constructor(@StoreOf private readonly store: Store) {}
 
-  /** The newest records, or with `after` the oldest that follow one. */
+  /** The newest records, with `before` the newest that precede one, or with `after` the oldest that follow one. */
   @Get()
   async list(@QueryOf query: URLSearchParams): Promise<Reply> {
-    const after = query.get('after');
+    const [after, before] = [query.get('after'), query.get('before')];
     const wanted = {
       after: after === null ? undefined : numberIn('after', after, Number.MAX_SAFE_INTEGER),
+      before: before === null ? undefined : numberIn('before', before, Number.MAX_SAFE_INTEGER),
       limit: numberIn('limit', query.get('limit') ?? LIMIT_USUAL, LIMIT_MAX),
       user: query.get('user') ?? '',
     };

@@ -52,6 +52,7 @@ test('every change has a record: who, what, on which object, and how it ended', 
     isIntact(all.map((it) => ({ ...it, entry: { ...it.entry, user: it.entry.method === 'DELETE' ? 'nobody' : it.entry.user } }))),
   ).toBe(false);
   expect((await records('limit=2')).map(({ id }) => id)).toEqual([all.length - 1, all.length]);
+  expect((await records('before=4&limit=2')).map(({ id }) => id)).toEqual([2, 3]);
   expect(await records('after=0&user=nobody')).toEqual([]);
   expect((await slice.ask('GET', '/1.0/x-audit?limit=many')).error).toContain('Invalid limit "many"');
 });

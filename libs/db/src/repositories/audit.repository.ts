@@ -13,16 +13,18 @@ const record = ({ id, entry, hash }: Row): AuditRecord => ({ id, hash, entry: JS
 export interface AuditQuery {
   /** Only those with greater numbers, from the oldest. Undefined: the newest. */
   readonly after: number | undefined;
+  /** Only those with smaller numbers. */
+  readonly before?: number | undefined;
   readonly limit: number;
   /** Empty: everybody's. */
   readonly user: string;
 }
 
 /** In the order of their numbers. */
-export function listAudit(view: View, { after, limit, user }: AuditQuery): AuditRecord[] {
-  const wanted = "SELECT id, entry, hash FROM audit_log WHERE id > ? AND (? = '' OR json_extract(entry, '$.user') = ?)";
+export function listAudit(view: View, { after, before = Number.MAX_SAFE_INTEGER, limit, user }: AuditQuery): AuditRecord[] {
+  const wanted = "SELECT id, entry, hash FROM audit_log WHERE id > ? AND id < ? AND (? = '' OR json_extract(entry, '$.user') = ?)";
   const order = after === undefined ? 'DESC' : 'ASC';
-  const rows = view.all<Row>(`${wanted} ORDER BY id ${order} LIMIT ?`, after ?? 0, user, user, limit).map(record);
+  const rows = view.all<Row>(`${wanted} ORDER BY id ${order} LIMIT ?`, after ?? 0, before, user, user, limit).map(record);
   return after === undefined ? rows.toReversed() : rows;
 }
 
