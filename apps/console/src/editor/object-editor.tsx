@@ -32,6 +32,8 @@ export interface ObjectEditorProps {
   /** The arguments of `incus` for a verb: `(verb) => ['network', verb, name, projectFlag(project)]`. */
   readonly command: (verb: 'edit' | 'set') => readonly Word[];
   readonly isReadOnly: boolean;
+  /** Shown above the diff, for a change that needs a second look. */
+  readonly warning?: (before: Draft, after: Draft) => ReactNode;
   /** More fields for the form, after the description. */
   readonly children?: (draft: Draft, change: (fields: Draft) => void) => ReactNode;
 }
@@ -153,6 +155,7 @@ function Review({
   name,
   writable,
   command,
+  warning,
   edit,
   onSaved,
 }: ObjectEditorProps & { readonly edit: Edit; readonly onSaved: () => void }): ReactNode {
@@ -179,6 +182,7 @@ function Review({
       command={commandFor(command, base.value, draft)}
       onSubmit={save}
     >
+      {warning?.(base.value, draft)}
       {isSame(base.value, draft) ? (
         <Notice>The new version already has your changes.</Notice>
       ) : (

@@ -14,6 +14,7 @@ export function CodeBlock({ text, label = 'Copy' }: { readonly text: string; rea
 
 /** The command lines that do what a form does. Make them with `incus()` of `text/commands.ts`. */
 export function EqualCommand({ command }: { readonly command: string | readonly string[] }): ReactNode {
+  if (command.length === 0) return null;
   return (
     <details className="equal-command">
       <summary>

@@ -1,3 +1,3 @@
 import type { PageRoute } from '../../api/location.js';
 
-export const routes: readonly PageRoute[] = [];
+export const routes: readonly PageRoute[] = [{ path: '/settings', load: async () => (await import('./settings-page.js')).SettingsPage }];

@@ -1,0 +1,101 @@
+import { CircleFadingArrowUp, Network, Plus } from 'lucide-react';
+import type { ReactNode } from 'react';
+import type { ClusterMember } from '@incus/api/cluster/cluster.js';
+import { useMay, useSession } from '../../api/session.js';
+import { countOf } from '../../text/format.js';
+import { Button, ButtonLink } from '../../ui/button.js';
+import { openDialog } from '../../ui/dialog.js';
+import { Menu } from '../../ui/menu.js';
+import { Loaded, Notice } from '../../ui/notice.js';
+import { Card, Page } from '../../ui/page.js';
+import { HostOverview } from './host-overview.js';
+import { aloneOf, isWell, useMemberList } from './hosts.js';
+import { AddMember, EnableClustering, JOIN_TOKENS } from './join-dialogs.js';
+import { useLoads } from './loads.js';
+import { maintenanceOf, removalOf } from './member-actions.js';
+import { HostStatus, MembersTable } from './members-table.js';
+import { OpenTokens } from './open-tokens.js';
+
+const UPGRADE = (
+  <ButtonLink to="/upgrade" icon={CircleFadingArrowUp}>
+    Upgrade
+  </ButtonLink>
+);
+
+export function ClusterPage(): ReactNode {
+  return useSession().server.environment.server_clustered ? <Cluster /> : <SingleServer />;
+}
+
+function SingleServer(): ReactNode {
+  const host = aloneOf(useSession().server);
+  const actions = useMay()('server', 'can_edit') && (
+    <>
+      {UPGRADE}
+      <Button icon={Network} onClick={() => openDialog(<EnableClustering />)}>
+        Enable clustering
+      </Button>
+    </>
+  );
+  return (
+    <Page title={host.server_name} badges={<HostStatus host={host} />} description="A single server" manual="clusters" actions={actions}>
+      <HostOverview host={host} />
+    </Page>
+  );
+}
+
+function Cluster(): ReactNode {
+  const members = useMemberList();
+  const isAdministrator = useMay()('server', 'can_edit');
+  const actions = isAdministrator && (
+    <>
+      {UPGRADE}
+      <Button tone="primary" icon={Plus} onClick={() => openDialog(<AddMember />)}>
+        Add member
+      </Button>
+    </>
+  );
+  return (
+    <Page title="Cluster" description={members.data && countOf(members.data.length, 'member')} manual="clusters" actions={actions}>
+      <Loaded query={members}>{(rows) => <Members members={rows} isAdministrator={isAdministrator} />}</Loaded>
+      {isAdministrator && <OpenTokens kind={JOIN_TOKENS} />}
+    </Page>
+  );
+}
+
+function Members({
+  members,
+  isAdministrator,
+}: {
+  readonly members: readonly ClusterMember[];
+  readonly isAdministrator: boolean;
+}): ReactNode {
+  const unwell = members.filter((member) => !isWell(member));
+  return (
+    <>
+      {unwell.length > 0 && (
+        <Notice tone="warning">
+          {unwell.map(({ server_name, message }) => (
+            <p key={server_name}>
+              <strong>{server_name}:</strong> {message}
+            </p>
+          ))}
+        </Notice>
+      )}
+      <Card isFlush>
+        <MembersTable
+          hosts={members}
+          loads={useLoads(members)}
+          more={[
+            { title: 'Address', isMinor: true, cell: ({ url }) => url.replace('https://', '') },
+            isAdministrator && {
+              title: 'Actions',
+              cell: (host) => (
+                <Menu label={`Actions for ${host.server_name}`} entries={[maintenanceOf(host), members.length > 1 && removalOf(host)]} />
+              ),
+            },
+          ]}
+        />
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,76 @@
+import type { UseQueryResult } from '@tanstack/react-query';
+import { CircleAlert, TriangleAlert } from 'lucide-react';
+import { type ReactNode, useEffect, useRef, useState } from 'react';
+import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
+import { useApi } from '../../api/queries.js';
+import { useMay } from '../../api/session.js';
+import { entityOf } from '../../text/entities.js';
+import { countOf } from '../../text/format.js';
+import { Button, ButtonLink } from '../../ui/button.js';
+import { CodeBlock } from '../../ui/command.js';
+import { ManualLink } from '../../ui/link.js';
+import { Card } from '../../ui/page.js';
+import { type Host, isSilent } from '../cluster/hosts.js';
+
+const POLL_MS = 30_000;
+const SHOWN_FIRST = 3;
+
+/** The check makes every member write to its disk, so it runs at intervals and when a member's status changes, not at every event. */
+export function useHealth(hosts: readonly Host[]): UseQueryResult<HealthReport> {
+  const isAdministrator = useMay()('server', 'can_edit');
+  const health = useApi<HealthReport>(isAdministrator ? '/1.0/x-health' : undefined, { refresh: 'actions', everyMs: POLL_MS });
+  const statuses = hosts.map((host) => `${host.status} ${isSilent(host)} ${host.roles.join()}`).join();
+  const checked = useRef('');
+  const { refetch } = health;
+  useEffect(() => {
+    if (isAdministrator && checked.current !== '' && checked.current !== statuses) void refetch();
+    checked.current = statuses;
+  }, [isAdministrator, statuses, refetch]);
+  return health;
+}
+
+export function Findings({ report: { findings, omitted_findings: omitted } }: { readonly report: HealthReport }): ReactNode {
+  const [showsAll, setShowsAll] = useState(false);
+  if (findings.length === 0) return null;
+  const shown = showsAll ? findings : findings.slice(0, SHOWN_FIRST);
+  return (
+    <Card title="Needs attention" isFlush actions={<ManualLink page="health#checks" />}>
+      <ul className="feed">
+        {shown.map((finding, index) => (
+          <Finding key={index} finding={finding} />
+        ))}
+      </ul>
+      {shown.length < findings.length ? (
+        <div className="table-more">
+          <Button isSmall onClick={() => setShowsAll(true)}>
+            Show {findings.length - shown.length} more
+          </Button>
+        </div>
+      ) : (
+        omitted > 0 && <div className="table-more muted">The check left out {countOf(omitted, 'similar finding')}.</div>
+      )}
+    </Card>
+  );
+}
+
+function Finding({ finding: { severity, message, advice, commands, entity_url } }: { readonly finding: HealthFinding }): ReactNode {
+  const Icon = severity === 'critical' ? CircleAlert : TriangleAlert;
+  const { kind, page } = entityOf(entity_url);
+  return (
+    <li className={severity === 'critical' ? 'finding bad' : 'finding warning'}>
+      <Icon role="img" aria-label={severity} />
+      <div className="grow">
+        <strong>{message}</strong>
+        <p className="muted">{advice}</p>
+        {commands.length > 0 && <CodeBlock text={commands.join('\n')} label="Copy the commands" />}
+      </div>
+      {page !== undefined && (
+        <span className="minor">
+          <ButtonLink to={page} isSmall>
+            Open {kind}
+          </ButtonLink>
+        </span>
+      )}
+    </li>
+  );
+}

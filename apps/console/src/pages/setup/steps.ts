@@ -1,0 +1,49 @@
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { request, update } from '../../api/requests.js';
+import { assignments, incus } from '../../text/commands.js';
+
+export const DEFAULT_PROFILE = '/1.0/profiles/default?project=default';
+
+type Devices = Pick<Profile, 'devices'>;
+
+export const rootPoolOf = ({ devices }: Devices): string | undefined =>
+  Object.values(devices).find((device) => device['type'] === 'disk' && device['path'] === '/')?.['pool'];
+
+export const nicOf = ({ devices }: Devices): ConfigMap | undefined => Object.values(devices).find((device) => device['type'] === 'nic');
+
+/** One change of the guide. Each is a request of its own, so that the guide can resume after one that fails. */
+export interface Step {
+  readonly title: string;
+  readonly command: string;
+  readonly run: () => Promise<unknown>;
+}
+
+export const createPool = (name: string, driver: string, config: ConfigMap): Step => ({
+  title: `Creating the pool ${name}`,
+  command: incus('storage', 'create', name, driver, assignments(config)),
+  run: () => request('POST', '/1.0/storage-pools', { name, driver, config }),
+});
+
+export const createBridge = (name: string): Step => ({
+  title: `Creating the bridge ${name}`,
+  command: incus('network', 'create', name),
+  run: () => request('POST', '/1.0/networks?project=default', { name, type: 'bridge', config: {} }),
+});
+
+export const addRootDisk = (pool: string): Step => addDevice('root', 'disk', { path: '/', pool }, rootPoolOf);
+export const addNic = (network: string): Step => addDevice('eth0', 'nic', { network, name: 'eth0' }, nicOf);
+
+/** @param find Finds a device that does the same job. Somebody may have added one since the form was shown. */
+function addDevice(name: string, type: string, config: ConfigMap, find: (profile: Devices) => unknown): Step {
+  return {
+    title: `Adding ${name} to the default profile`,
+    command: incus('profile', 'device', 'add', 'default', name, type, assignments(config)),
+    run: () =>
+      update<Profile>(DEFAULT_PROFILE, (profile) => {
+        if (find(profile) !== undefined) return profile;
+        if (Object.hasOwn(profile.devices, name)) throw new Error(`The default profile has a different device "${name}". Rename it first`);
+        return { ...profile, devices: { ...profile.devices, [name]: { type, ...config } } };
+      }),
+  };
+}
