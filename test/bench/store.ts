@@ -1,6 +1,6 @@
 /**
- * The replicated store as three processes on this machine, on real disks, beside etcd and a stock cluster where they are
- * installed. Writes its section of docs/performance.md.
+ * The replicated store as three processes on this server, on real disks, beside etcd if that is installed.
+ * Writes its section of docs/performance.md.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,10 +12,9 @@ import { etcd } from './store-etcd.js';
 import { failovers, type Failover } from './store-failover.js';
 import { bareRoundTrip, bareSync, cpuSecondsOf, median } from './store-measure.js';
 import { recovery, snapshotBeside } from './store-recovery.js';
-import { stockCluster } from './store-stock.js';
 import { StoreReport } from './store-report.js';
 
-const SECTIONS = ['one', 'throughput', 'failover', 'recovery', 'snapshot', 'etcd', 'stock'];
+const SECTIONS = ['one', 'throughput', 'failover', 'recovery', 'snapshot', 'etcd'];
 const CLIENTS = [1, 16, 64];
 /** Before anything is measured: daemons run for months, and code that was called a few hundred times runs several times slower. */
 const WARM_UP = { clients: 64, seconds: 4, shape: 'distinct', prefix: 'warm' } as const;
@@ -59,7 +58,6 @@ async function measure(section: string): Promise<void> {
       report.other('etcd 3.4, puts', clients, result);
     }
   }
-  if (section === 'stock') await stockCluster(folder, CLIENTS, seconds, report);
 }
 
 async function groupOfOne(): Promise<void> {

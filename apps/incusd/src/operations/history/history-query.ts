@@ -1,6 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { isTimestamp } from '@incus/api/values/time.js';
 
 const LIMIT_MAX = 1000;
 const STATUSES: readonly string[] = ['success', 'failure', 'cancelled'];
@@ -30,6 +31,7 @@ export function historyQueryIn(query: URLSearchParams): HistoryQuery {
 
 function positionIn(text: string): string {
   const [, time = '', id = ''] = /^(\d{4}-\d\d-\d\d(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?)(?:\/([\w-]+))?$/.exec(text) ?? [];
-  if (Number.isNaN(Date.parse(time))) throw invalid(`Invalid time ${quote(text)}: use the form 2026-05-01T12:00:00Z`);
+  if (Number.isNaN(Date.parse(time)) || !isTimestamp(`${time.slice(0, 10)}T00:00:00Z`))
+    throw invalid(`Invalid time ${quote(text)}: use the form 2026-05-01T12:00:00Z`);
   return `${new Date(time).toISOString()}/${id}`;
 }

@@ -52,7 +52,7 @@ test('the history has who, what, when and the outcome, the latest first, in page
   expect([...first, ...(await listed(`before=${first[2]?.updated_at}/${first[2]?.id}`))]).toEqual(all);
 });
 
-test.each(['limit=0', 'limit=1001', 'limit=x', 'status=running', 'before=yesterday', 'before=2026-13-45'])(
+test.each(['limit=0', 'limit=1001', 'limit=x', 'status=running', 'before=yesterday', 'before=2026-13-45', 'before=2026-02-31'])(
   '%s is refused',
   async (query) => {
     expect(await slice.ask('GET', `/1.0/x-operations?${query}`)).toMatchObject({ status: 400, error: expect.stringMatching(/^Invalid /) });
