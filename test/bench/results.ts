@@ -11,7 +11,10 @@ export const conditions = (): string =>
   `${cpus().length} cores with a load of ${LOAD.toFixed(1)} at the start, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.`;
 
 /** Replaces a benchmark's section of docs/performance.md. Only whole runs do that, so that no section mixes two runs. */
-export function writeResult(name: 'storage' | 'store' | 'cluster' | 'machines' | 'access' | 'lists' | 'ovn', text: string): void {
+export function writeResult(
+  name: 'storage' | 'store' | 'cluster' | 'machines' | 'access' | 'lists' | 'ovn' | 'console',
+  text: string,
+): void {
   writeFileSync(join(ROOT, `test/bench/results/${name}.md`), `${text.trim()}\n`);
   const { status } = spawnSync(process.execPath, [join(ROOT, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
   if (status !== 0) throw new Error('Failed to write docs/performance.md. Run "npm run gen"');

@@ -8,6 +8,7 @@ import { ConsoleBed, withBrowser } from '../fixtures/console/console-bed.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { until } from '../fixtures/until.js';
+import { prefillUsage } from '../fixtures/usage-history.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -32,11 +33,11 @@ withBrowser('instances in the console', () => {
   afterEach(() => admin.check());
 
   afterAll(async () => {
-    await bed.dispose();
     for (const at of [1, 2, 3]) if (!cluster.member(at).isRunning) await cluster.member(at).launch();
     for (const name of cluster.table(1, 'n').filter(Boolean)) ok('delete', '--force', name);
     for (const at of [1, 2, 3]) await cluster.member(at).discard();
     await cluster.dispose();
+    await bed.dispose();
   });
 
   test('a new user gets from the empty list to a shell in a new container', async () => {
@@ -85,6 +86,7 @@ withBrowser('instances in the console', () => {
   });
 
   test('the list follows changes of other members, shows markup as text, searches, and acts on a selection', async () => {
+    await prefillUsage(cluster.member(1).dir, { instance: 'web', toMs: Date.now() - 60_000 });
     await admin.go('/instances');
     cluster.ok(2, 'launch', 'tiny', 'db', '--target', 'm2');
     cluster.ok(3, 'create', 'tiny', 'cache', '--target', 'm3');
@@ -111,7 +113,7 @@ withBrowser('instances in the console', () => {
 
   test('the palette finds an instance by keyboard, and its page has usage', async () => {
     await admin.page.keyboard.press('Control+k');
-    await admin.dialog.getByRole('menuitem', { name: 'web' }).waitFor();
+    await admin.dialog.getByRole('menuitem', { name: 'Networks' }).waitFor();
     await admin.inspect('palette');
     await admin.page.keyboard.type('web');
     await admin.dialog.locator('[data-focused]').getByText('web').waitFor();
@@ -121,6 +123,12 @@ withBrowser('instances in the console', () => {
       .filter({ hasText: /Memory.*\d [KM]iB.*of 256 MiB/ })
       .waitFor();
     await admin.inspect('instance');
+    await admin.click('Year');
+    await admin.page
+      .getByRole('figure')
+      .filter({ hasText: /Disk space.*\d MiB/ })
+      .waitFor();
+    expect(admin.page.url()).toContain('range=year');
   });
 
   test('an edit shows its diff, and a concurrent change is caught and kept', async () => {

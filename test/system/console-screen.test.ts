@@ -33,10 +33,10 @@ const LIT_PIXELS = `(() => {
   });
 
   afterAll(async () => {
-    await bed.dispose();
     daemon.incus(['delete', '--force', 'desktop']);
     daemon.incus(['storage', 'volume', 'delete', 'default', 'My-Installer-1']);
     await daemon.dispose();
+    await bed.dispose();
   });
 
   test('it boots from an uploaded ISO, and a second browser can take its screen over', async () => {

@@ -66,6 +66,7 @@ function Keys({
       />
     ));
   const groups = [...new Set(others.map(({ group }) => group))]
+    .toSorted((a, b) => Number(a === 'miscellaneous') - Number(b === 'miscellaneous') || a.localeCompare(b))
     .map((group) => ({ group, shown: rows(others.filter((key) => key.group === group).map(({ name }) => name)) }))
     .filter(({ shown }) => shown.length > 0);
   const topRows = rows(top);

@@ -109,7 +109,10 @@ function Editor(props: ObjectEditorProps & { readonly current: Versioned<Draft> 
           rows={Math.max(yaml.split('\n').length + 1, 12)}
           readOnly={isReadOnly}
           value={yaml}
-          onChange={({ target }) => setEdit({ base, draft, text: target.value })}
+          onChange={({ target }) => {
+            setEdit({ base, draft, text: target.value });
+            setError(undefined);
+          }}
         />
       ) : (
         <>
@@ -138,7 +141,7 @@ function Editor(props: ObjectEditorProps & { readonly current: Versioned<Draft> 
         <div className="save-bar">
           <Problem error={error} />
           <div className="row">
-            <span className="grow">You have unsaved changes.</span>
+            <span className="grow">Not saved yet</span>
             <Button onClick={discard}>Discard</Button>
             <Button tone="primary" onClick={review}>
               Review changes

@@ -5,7 +5,8 @@ import { useNavigate } from '../api/location.js';
 import { matcherOf } from '../text/search.js';
 import { type Found, useFindable } from './findable.js';
 
-const SHOWN_MAX = 30;
+/** The list does not scroll: one more letter narrows it faster. */
+const SHOWN_MAX = 10;
 
 /** Finds any object or page by its name. */
 export function Palette({ onClose }: { readonly onClose: () => void }): ReactNode {

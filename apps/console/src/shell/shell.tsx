@@ -22,7 +22,7 @@ const Palette = lazy(async () => ({ default: (await import('./palette.js')).Pale
 /** The frame around every page. */
 export function Shell(): ReactNode {
   const pathname = usePathname();
-  const { project } = useSession();
+  const { project, server } = useSession();
   const [isNavigating, setNavigating] = useState(false);
   const [isSearching, setSearching] = useState(false);
   useEffect(() => {
@@ -62,11 +62,12 @@ export function Shell(): ReactNode {
         </Link>
         <ProjectChooser />
         <span className="grow" />
-        <button type="button" className="search-button" aria-label="Find anything" onClick={() => setSearching(true)}>
+        <button type="button" className="search-button" onClick={() => setSearching(true)}>
           <Search aria-hidden />
           <span>Find anything</span>
           <kbd aria-hidden>{/Mac|iP/.test(navigator.userAgent) ? '⌘K' : 'Ctrl K'}</kbd>
         </button>
+        <span className="user-name muted">{server.auth_user_name}</span>
         <UserMenu />
       </header>
       <SideBar pathname={pathname} />
@@ -143,7 +144,7 @@ function UserMenu(): ReactNode {
   return (
     <Menu
       label="Account"
-      className="button quiet user-button"
+      className="button quiet"
       entries={[
         { label: 'Your account', icon: UserRound, onAction: () => navigate('/account') },
         ...THEMES.map(([name, label, icon]) => name !== chosen && { label, icon, onAction: () => chooseTheme(name) }),
@@ -155,7 +156,6 @@ function UserMenu(): ReactNode {
       ]}
     >
       <UserRound aria-hidden />
-      <span>{server.auth_user_name}</span>
       <ChevronDown aria-hidden />
     </Menu>
   );

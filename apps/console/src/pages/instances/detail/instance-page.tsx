@@ -84,9 +84,11 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
         </Button>
       ))}
       {isRunning(instance) && tab === '' && may('instance', 'can_exec') && (
-        <ButtonLink to={instancePage(instance, 'terminal')} tone="primary" icon={SquareTerminal}>
-          Open terminal
-        </ButtonLink>
+        <span className="minor">
+          <ButtonLink to={instancePage(instance, 'terminal')} tone="primary" icon={SquareTerminal}>
+            Open terminal
+          </ButtonLink>
+        </span>
       )}
       <MoreActions instance={instance} may={may} power={offered(POWER.pause, POWER.kill)} onPower={run} />
     </>

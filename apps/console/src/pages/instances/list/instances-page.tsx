@@ -53,7 +53,7 @@ export function InstancesPage(): ReactNode {
           ) : (
             <Card>
               <Empty icon={Box} title="No instances yet" action={create}>
-                An instance is a system container or a VM. A container starts in about a second.
+                An instance is a system container or a VM.
               </Empty>
             </Card>
           )
