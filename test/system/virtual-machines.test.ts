@@ -154,8 +154,12 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     expect(figures?.memoryBytes['MemTotal']).toBeGreaterThan(150 * 2 ** 20);
     const usage = await driver.readUsage(spec, true);
     expect(usage?.cpuSeconds).toBeGreaterThan(0);
-    expect(usage?.memoryBytes).toBeGreaterThan(0);
-    expect(usage?.sentBytes?.size).toBe(spec.nics.length);
+    expect(usage?.readBytes?.size).toBe(1);
+    const isOfGuest = async (): Promise<boolean> => {
+      const [reading, { memory }] = await Promise.all([driver.readUsage(spec, true), driver.state(spec, handle)]);
+      return Math.abs((reading?.memoryBytes ?? 0) - memory.usage) < memory.usage / 10;
+    };
+    await until(isOfGuest, BOOT_MS, 'the memory that the agent reports');
   });
 
   test('files go in and out, and programs in the guest ask their host', async () => {
