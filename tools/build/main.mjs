@@ -54,6 +54,13 @@ const BUNDLES = [
       'lxd-to-incus.cjs',
     ].map((name) => `apps/incusd/dist/${name}`),
   },
+  {
+    name: 'manual',
+    script: 'bundle-manual.mjs',
+    inputs: ['README.md', 'docs', 'tools/docs'],
+    outputs: ['apps/incusd/dist/manual'],
+    withPages: true,
+  },
 ];
 
 if (!updateModules(root)) process.exit(1);
@@ -71,11 +78,12 @@ for (const { name, script, stamp } of bundles) {
 }
 
 /** @param {(typeof BUNDLES)[number]} bundle */
-function stampOf({ script, inputs, outputs }) {
+function stampOf({ script, inputs, outputs, withPages }) {
   return new Stamp(join(root, '.build/stamps', script.replace('.mjs', '')), {
     inputs: [...COMMON_INPUTS, ...inputs].map((path) => join(root, path)),
     outputs: outputs.map((path) => join(root, path)),
     settings: [process.version, process.arch, process.env.NODE_OPTIONS, process.env.CC, process.env.QUICKJS],
+    withPages,
   });
 }
 

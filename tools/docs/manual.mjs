@@ -1,0 +1,71 @@
+/** Turns the README and `docs/` into static pages. They need no inline script and nothing from other hosts. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { layOut } from './layout.mjs';
+import { renderPage } from './markdown.mjs';
+import { Output } from './output.mjs';
+import { sidebarOf } from './sidebar.mjs';
+
+export const DAEMON_BASE = '/documentation/';
+const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-variable/inter');
+const README = 'README.md';
+const DECISIONS = 'docs/decisions/index.md';
+
+/** @param {{ root: string, out: string, base: string }} place `root` has the README; `base` is the path of the site, with both slashes. */
+export function writeManual({ root, out, base }) {
+  const output = new Output(out, base);
+  const sources = sourcesBelow(root);
+  /** @param {string} from The Markdown file that has the link. */
+  const linksOf = (from) => ({
+    /** @param {string} href */
+    page: (href) => {
+      if (/^([a-z]+:|#)/.test(href)) return href;
+      const [file = '', anchor] = href.split('#');
+      const path = posix.join(posix.dirname(from), file);
+      const target = [path, posix.join(path, 'index.md')].find((candidate) => sources.has(candidate));
+      return target && `${base}${fileOf(target)}${anchor === undefined ? '' : `#${anchor}`}`;
+    },
+    /** @param {string} href */
+    image: (href) => output.asset(posix.basename(href), readFileSync(join(root, posix.dirname(from), href))),
+  });
+  const pages = Array.from(sources, ([path, text]) => ({ file: fileOf(path), ...renderPage(text, linksOf(path)) }));
+  const index = pages.map(({ file, title, sections }) => ({ url: `${base}${file}`, title, sections }));
+  const site = {
+    base,
+    consoleUrl: base === DAEMON_BASE ? '/ui/' : undefined,
+    sidebar: sidebarOf(sources.get(README) ?? '', linksOf(README).page, new Map(index.map(({ url, title }) => [url, title]))),
+    assets: { ...writeTheme(output), index: output.asset('search.json', JSON.stringify(index)) },
+  };
+  for (const page of pages) output.write(page.file, layOut(page, site));
+}
+
+/** @param {string} path Of a Markdown file, below the top of the repository. */
+const fileOf = (path) => (path === README ? 'index.html' : path.replace(/^docs\/(.*)\.md$/, '$1.html'));
+
+/**
+ * @param {string} root
+ * @returns {Map<string, string>} The Markdown of each page by its path, including a list of the decisions.
+ */
+function sourcesBelow(root) {
+  const names = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md'));
+  const paths = [README, ...names.toSorted().map((name) => `docs/${name}`)];
+  const sources = new Map(paths.map((path) => [path, readFileSync(join(root, path), 'utf8')]));
+  const decisions = [...sources].filter(([path]) => posix.dirname(path) === posix.dirname(DECISIONS));
+  const list = decisions.map(([path, text]) => `- [${/^# (.+)$/m.exec(text)?.[1] ?? path}](${posix.basename(path)})`);
+  return sources.set(DECISIONS, `# Decisions\n\n${list.join('\n')}\n`);
+}
+
+/** @param {Output} output */
+function writeTheme(output) {
+  /** @param {string} name */
+  const own = (name) => readFileSync(join(import.meta.dirname, 'theme', name), 'utf8');
+  /** @param {string} name */
+  const ofFont = (name) => readFileSync(join(FONT_PACKAGE, name));
+  const font = output.asset('inter.woff2', ofFont('files/inter-latin-wght-normal.woff2'));
+  output.write('inter-licence.txt', ofFont('LICENSE'));
+  return {
+    style: output.asset('manual.css', own('manual.css').replace('inter.woff2', font)),
+    scripts: ['page.js', 'search.js'].map((name) => output.asset(name, own(name))),
+    icon: output.asset('icon.svg', own('icon.svg')),
+  };
+}
