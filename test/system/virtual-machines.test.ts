@@ -36,6 +36,7 @@ import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
 import { until } from '../fixtures/until.js';
+import { VncViewer } from '../fixtures/vnc-viewer.js';
 
 const SIDECAR = resolve('.build/native/incus-sidecar');
 
@@ -317,6 +318,26 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     expect(answer.toString('latin1', 0, 4)).toBe('REDQ');
     screen.destroy();
     expect((await driver.takeScreenshot(spec)).toString('latin1', 1, 4)).toBe('PNG');
+  });
+
+  test('its screen speaks VNC too, and the guest gets keys and absolute positions from there', async () => {
+    await run('modprobe', 'virtio_input');
+    const viewer = await VncViewer.connect(await driver.openVnc(spec));
+    expect((await viewer.frame()).length).toBeGreaterThan(0);
+    /** Repeats the input until the guest has opened the device. @returns The first event: its type, code and value. */
+    const firstEvent = async (device: string, input: () => void): Promise<number[]> => {
+      const node = `/dev/input/$(grep -A4 'QEMU Virtio ${device}' /proc/bus/input/devices | grep -o 'event[0-9]*')`;
+      const repeating = setInterval(input, 100);
+      const words = await run('sh', '-c', `timeout 30 head -c 24 ${node} | od -An -td2 -j16 -N6`).finally(() => clearInterval(repeating));
+      return words.split(/\s+/).map(Number);
+    };
+    const [EV_KEY, KEY_A, EV_ABS, ABS_X, MIDDLE] = [1, 30, 3, 0, 16_384];
+    expect((await firstEvent('Keyboard', () => viewer.press('a'))).slice(0, 2)).toEqual([EV_KEY, KEY_A]);
+    let step = 0;
+    // The kernel drops a position that has not changed.
+    const [type, code, x = 0] = await firstEvent('Tablet', () => viewer.point(viewer.width / 2 + (step++ % 2), 0));
+    expect([type, code, Math.abs(x - MIDDLE) < 100]).toEqual([EV_ABS, ABS_X, true]);
+    viewer.close();
   });
 
   test('its memory can be read by debuggers', async () => {

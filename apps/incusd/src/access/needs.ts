@@ -71,6 +71,9 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
       return owned('profile', 'can_create_profiles', { name, isList, reads, feature: 'profiles', isInherited: true, isFiltered: isList });
     case 'images':
       return ofImages(path, reads);
+    case 'x-image-catalog':
+      // It makes the server connect to an image server, as the creation of an instance does.
+      return create('can_create_instances', undefined);
     case 'networks':
       // Leases are of instances, which nobody inherits.
       return owned('network', 'can_create_networks', {

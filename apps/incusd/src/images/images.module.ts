@@ -2,6 +2,8 @@ import { Module } from '@nestjs/common';
 import { OperationsModule } from '../operations/operations.module.js';
 import { StorageModule } from '../storage/storage.module.js';
 import { ImageAliasesService } from './image-aliases.service.js';
+import { ImageCatalogController } from './image-catalog.controller.js';
+import { ImageCatalogService } from './remote/image-catalog.service.js';
 import { ImageFetcher } from './image-fetcher.js';
 import { ImageRefreshController } from './image-refresh.controller.js';
 import { ImagePartsController } from './image-parts.controller.js';
@@ -23,9 +25,10 @@ import { ImageDownloads } from './remote/image-downloads.service.js';
 /** The images themselves. New ones are made in `instances/publish/`, because that publishes instances, which are made from images. */
 @Module({
   imports: [OperationsModule, StorageModule],
-  controllers: [ImagePartsController, ImageRefreshController],
+  controllers: [ImageCatalogController, ImagePartsController, ImageRefreshController],
   providers: [
     ImageAliasesService,
+    ImageCatalogService,
     ImageFetcher,
     ImageFileStore,
     ImageIntake,

@@ -66,6 +66,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('authorization.scriptlet'), 19],
   [key('cluster.upgrade_finalize'), 19],
   [key('core.login_expiry'), 20],
+  [key('images.catalog_server'), 20],
   [key('operations.retention'), 19],
   [key('oidc.accept_id_tokens'), 19],
   [key('raw.apparmor'), 19],

@@ -507,6 +507,10 @@ const OWN: readonly string[] = [
   'x_upgrade',
   // The member role `witness`, chosen by `member_config` of a join.
   'x_witness',
+  // The console type `x-vnc`: the screen of a VM by VNC, for browsers.
+  'x_console_vnc',
+  // `/1.0/x-image-catalog`: the images of a simplestreams server, for browsers.
+  'x_image_catalog',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

@@ -1,6 +1,6 @@
 /**
  * `GET /1.0/x-image-catalog?project=P&server=URL`: the images of a simplestreams server, for clients that cannot ask it themselves.
- * Without `server`, those of the public image server. Only architectures that this server or cluster runs. Incus has nothing like it.
+ * Without `server`, those of `images.catalog_server`. Only architectures that this server or cluster runs. Incus has nothing like it.
  */
 export interface ImageCatalog {
   /** For `source.server` of a new instance or image. */
@@ -9,7 +9,7 @@ export interface ImageCatalog {
 }
 
 export interface CatalogImage {
-  /** The shortest, such as `debian/12`. */
+  /** The shortest that selects this architecture, such as `debian/12` or `debian/12/i386`. */
   alias: string;
   os: string;
   release: string;

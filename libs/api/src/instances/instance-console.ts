@@ -10,7 +10,7 @@ export interface InstanceConsoleControl {
 export interface InstanceConsolePost {
   width: number;
   height: number;
-  /** console or vga. Extension `console_vga_type`. */
+  /** console, vga (SPICE; extension `console_vga_type`) or x-vnc (extension `x_console_vnc`). */
   type: string;
   /** Disconnects the connected client. Extension `console_force`. */
   force: boolean;

@@ -77,6 +77,10 @@ const numberWith =
 const webAddress: Check = (value) =>
   /^https?:\/\/[^/\s]+/.test(value) ? undefined : 'not an address that begins with http:// or https://';
 
+/** For an address that tenants get to see. */
+const publicWebAddress: Check = (value) =>
+  webAddress(value) ?? (/^https?:\/\/[^/]*@/.test(value) ? 'must not contain a user name or password' : undefined);
+
 /** As in the specification Standard Webhooks. */
 const webhookSecret: Check = (value) =>
   /^whsec_[A-Za-z0-9+/]{32,86}={0,2}$/.test(value) ? undefined : 'not "whsec_" and 24 to 64 bytes in Base64';
@@ -172,6 +176,7 @@ const KEYS = {
 
   'images.auto_update_cached': global({ type: 'bool', default: 'true' }),
   'images.auto_update_interval': global({ type: 'int', default: '6' }),
+  'images.catalog_server': global({ default: 'https://images.linuxcontainers.org', check: optional(publicWebAddress) }),
   'images.compression_algorithm': global({ default: 'gzip', isCompression: true }),
   'images.default_architecture': global({ check: optional(isArchitecture) }),
   'images.remote_cache_expiry': global({ type: 'int', default: '10' }),

@@ -72,6 +72,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
 
   'images.auto_update_cached': 'Updates images that were downloaded for an instance.',
   'images.auto_update_interval': 'Hours between two checks for newer versions of images; `0` turns them off.',
+  'images.catalog_server': 'Simplestreams server whose images the web console offers for new instances.',
   'images.compression_algorithm': 'Program that compresses published images, such as `gzip`, `zstd` or `none`; it may have arguments.',
   'images.default_architecture': 'Architecture of new instances in a cluster with several architectures, if the image does not name one.',
   'images.remote_cache_expiry': 'Days after which an unused downloaded image is deleted.',

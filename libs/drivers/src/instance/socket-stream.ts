@@ -5,8 +5,11 @@ import type { WebSocket } from 'ws';
 const BACKLOG_BYTES_MAX = 1024 * 1024;
 const RESUME_BYTES = 256 * 1024;
 
-/** Sends a stream as binary frames with back-pressure; an empty text frame marks its end. Resolves when all is sent. */
-export function sendStream(source: Readable, socket: WebSocket): Promise<void> {
+/**
+ * Sends a stream as binary frames with back-pressure. Resolves when all is sent.
+ * @param marksEnd An empty text frame follows the data.
+ */
+export function sendStream(source: Readable, socket: WebSocket, { marksEnd = true } = {}): Promise<void> {
   return new Promise((resolve) => {
     source.on('data', (chunk: Buffer) => {
       if (socket.readyState !== socket.OPEN) return;
@@ -20,7 +23,7 @@ export function sendStream(source: Readable, socket: WebSocket): Promise<void> {
       // A stream that ends also closes: clients must see one end.
       if (finished) return;
       finished = true;
-      if (socket.readyState === socket.OPEN) socket.send('', { binary: false }, () => resolve());
+      if (marksEnd && socket.readyState === socket.OPEN) socket.send('', { binary: false }, () => resolve());
       else resolve();
     };
     source.once('end', finish);

@@ -35,6 +35,11 @@ export class RemoteServers {
     }
   }
 
+  /** A simplestreams server that a CA vouches for. @throws Fault `forbidden` */
+  streams(project: string, url: string): SimplestreamsClient {
+    return new SimplestreamsClient(this.web(project, url, ''), url, this.documents.trusting(''));
+  }
+
   /** For requests to `url` on behalf of a project. @throws Fault `forbidden`; `invalid` for an invalid certificate */
   web(project: string, url: string, certificate: string): WebClient {
     this.store.readNow((view) => requireImageServer(view, project, url));

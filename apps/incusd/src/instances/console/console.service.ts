@@ -34,10 +34,10 @@ export class ConsoleService {
   ) {}
 
   async connect(caller: Caller, instance: InstanceRecord, post: InstanceConsolePost): Promise<Operation> {
-    if (post.type !== 'vga' && post.type !== '' && post.type !== 'console') throw invalid(`Unknown console type ${quote(post.type)}`);
+    if (!['', 'console', 'vga', 'x-vnc'].includes(post.type)) throw invalid(`Unknown console type ${quote(post.type)}`);
     if (!this.runtime.isRunning(instance.id)) throw invalid('Instance is not running');
     if (this.runtime.isFrozen(instance.id)) throw invalid('Instance is frozen');
-    if (post.type === 'vga') return this.screens.connect(caller, instance);
+    if (post.type === 'vga' || post.type === 'x-vnc') return this.screens.connect(caller, instance, post.type);
     const other = this.open.get(instance.id);
     if (other !== undefined && !post.force) throw invalid('This console is already connected. Force is required to take it over.');
     if (other !== undefined) {

@@ -16,7 +16,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { consoleOperation } from './console-operation.js';
 
-/** The VGA console of a VM. A SPICE client opens one connection for each channel, all with the same secret. */
+/** The graphical console of a VM, by SPICE or VNC. A SPICE client opens one connection for each channel, all with the same secret. */
 @Injectable()
 export class ScreenService {
   constructor(
@@ -34,12 +34,15 @@ export class ScreenService {
   }
 
   /** The instance must be running. */
-  connect(caller: Caller, instance: InstanceRecord): Operation {
+  async connect(caller: Caller, instance: InstanceRecord, type: 'vga' | 'x-vnc'): Promise<Operation> {
     const driver = this.driverOf(instance);
     const spec = this.specs.known(instance);
+    // A browser cannot read why a websocket failed, so a VM without a VNC server is reported in the reply.
+    if (type === 'x-vnc') (await driver.openVnc(spec)).destroy();
     const sockets = new SecretSockets<'0' | 'control'>(['0', 'control'], {
       '0': async (socket) => {
-        const screen = await driver.openScreen(spec);
+        const screen = await (type === 'vga' ? driver.openScreen(spec) : driver.openVnc(spec));
+        if (socket.readyState !== socket.OPEN) return void screen.destroy();
         const stopPinging = keepAlive(socket);
         socket.once('close', () => {
           stopPinging();
@@ -47,7 +50,7 @@ export class ScreenService {
         });
         receiveStream(socket, screen);
         socket.resume();
-        await sendStream(screen, socket);
+        await sendStream(screen, socket, { marksEnd: type === 'vga' });
         socket.close();
       },
     });
@@ -56,7 +59,7 @@ export class ScreenService {
       consoleOperation(instance, sockets, async (_operation, signal) => {
         try {
           await sockets.wait(['control'], signal);
-          this.events.lifecycle(eventOf(caller, 'instance-console', instance, { type: 'vga' }));
+          this.events.lifecycle(eventOf(caller, 'instance-console', instance, { type }));
           await ended(sockets.get('control'), signal);
         } finally {
           sockets.closeAll();

@@ -6,6 +6,8 @@ import type { InstanceSpec } from '../spec/instance-spec.js';
 export interface GraphicalConsole {
   /** A connection that speaks SPICE. A client opens several for one session. */
   openScreen(spec: InstanceSpec): Promise<Duplex>;
+  /** A connection that speaks VNC (RFB) without a password. @throws Fault `invalid` if the running instance has no VNC server */
+  openVnc(spec: InstanceSpec): Promise<Duplex>;
   /** A screenshot, as PNG. */
   takeScreenshot(spec: InstanceSpec): Promise<Buffer>;
 }

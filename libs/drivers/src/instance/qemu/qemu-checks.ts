@@ -50,7 +50,7 @@ const found = (path: string | undefined, detail: string, advice: string): Outcom
   path === undefined ? warning(detail, advice) : ok(path);
 
 /** The parts of QEMU that distributions package separately. */
-function moduleProbes({ hasSpice, deviceModels }: QemuHost): Probes {
+function moduleProbes({ hasSpice, hasVnc, deviceModels }: QemuHost): Probes {
   const device = (name: string, detail: string) => (): Outcome =>
     deviceModels.has(name) ? ok(name) : warning(detail, `${installAdvice(`qemu-system-common:${name}`)}, then restart incusd`);
   return {
@@ -59,6 +59,10 @@ function moduleProbes({ hasSpice, deviceModels }: QemuHost): Probes {
       hasSpice
         ? ok('incus console --type=vga')
         : warning('VMs have no graphical console', `${installAdvice('qemu-system-modules-spice')}, then restart incusd`),
+    vnc: () =>
+      hasVnc
+        ? ok('the screen of VMs in the web console')
+        : warning('The web console cannot show the screen of VMs', 'Install a QEMU with VNC and its keyboard maps, then restart incusd'),
     'usb-redirection': device('usb-redir', 'SPICE clients cannot redirect USB devices'),
     'usb-passthrough': device('usb-host', 'VMs cannot have "usb" devices'),
   };

@@ -44,6 +44,7 @@ import { SOCKETS } from './command-line/qemu-config.js';
 import { RunningVm } from './process/running-vm.js';
 import { openState, writeThen } from './migration/saved-state.js';
 import { takeScreenshot } from './process/screenshot.js';
+import { connectToVnc } from './process/vnc-connection.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
 import type { GuestWatching } from '../capabilities/guest-watching.js';
 import { refuseWrappedDisks } from './devices/wrapped-disks.js';
@@ -242,6 +243,11 @@ export class QemuDriver
   async openScreen(spec: VmSpec): Promise<Duplex> {
     await this.runtime.vms.require(spec);
     return connectToSocket(filesOf(this.runtime.paths, spec.key).folder, SOCKETS.screen);
+  }
+
+  async openVnc(spec: VmSpec): Promise<Duplex> {
+    await this.runtime.vms.require(spec);
+    return connectToVnc(filesOf(this.runtime.paths, spec.key).folder, spec, await this.runtime.usableHost(spec));
   }
 
   async takeScreenshot(spec: VmSpec): Promise<Buffer> {

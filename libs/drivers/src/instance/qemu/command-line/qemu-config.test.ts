@@ -133,7 +133,7 @@ describe('command line of QEMU', () => {
     const words = commandOf(
       plan({ config: { 'raw.qemu': '-kernel /boot/vmlinuz -append "quiet ro"' } }, { accelerator: 'tcg', firmware: undefined }),
     );
-    expect(words.slice(-4)).toEqual(['-kernel', '/boot/vmlinuz', '-append', 'quiet ro']);
+    expect(words.slice(-6, -1)).toEqual(['-kernel', '/boot/vmlinuz', '-append', 'quiet ro', '-vnc']);
     expect(given(words, '-cpu')).toEqual(['max']);
     // The kernel has index 0.
     expect(devices(words).get('dev-incus_root')).toMatchObject({ bootindex: '1' });
@@ -160,7 +160,7 @@ test('raw.qemu.conf changes, adds and removes options', () => {
   expect([found.has('qemu_tablet'), found.get('extra')]).toEqual([false, { id: 'extra', driver: 'pvpanic' }]);
   expect(given(words, '-m')).toEqual(['size=2G']);
   expect(given(words, '-smbios')[1]).toBe('type=2,manufacturer=LinuxContainers,product=a,,b');
-  expect(words.at(-1)).toBe('-no-hpet');
+  expect(words.slice(-3, -1)).toEqual(['-no-hpet', '-vnc']);
   expect(() => commandOf(plan({ config: { 'raw.qemu.conf': 'a = b' } }))).toThrow('expected a section such as');
   expect(() => commandOf(plan({ config: { 'raw.qemu.conf': '[memory]\nlarge' } }))).toThrow('expected key = value');
 });
@@ -182,4 +182,15 @@ test('raw.qemu is split as by a shell', () => {
 test('security.nesting=false hides the virtualization extensions of the CPU', () => {
   expect(given(commandOf(plan({ config: { 'security.nesting': 'false' } })), '-cpu')).toEqual(['host,svm=off,vmx=off']);
   expect(given(commandOf(plan()), '-cpu')).toEqual(['host']);
+});
+
+test.each([
+  ['', true, ['unix:qemu.vnc,id=qemu_vnc']],
+  ['', false, []],
+  ['-vnc :1,password=on', true, [':1,password=on', 'unix:qemu.vnc,id=qemu_vnc']],
+  ['-display egl-headless', true, ['unix:qemu.vnc,id=qemu_vnc']],
+  ['-spice gl=on', true, []],
+  ['-display gtk,gl=es', true, []],
+])('with raw.qemu "%s" and VNC in QEMU %s, the VNC servers are %j', (raw, hasVnc, servers) => {
+  expect(given(commandOf(plan({ config: { 'raw.qemu': raw } }, { hasVnc })), '-vnc')).toEqual(servers);
 });

@@ -13,14 +13,20 @@ import { chardev, device, listed, type Words } from '../options/qemu-options.js'
 import { isOfFirstRelease, type QemuPlan } from './qemu-plan.js';
 import { isAtLeast } from '../host/qemu-version.js';
 import { parseRawConfig, withOwnIds, withRawConfig } from '../options/raw-config.js';
-import { slotsTakenBy, startsPrograms, withoutVga } from '../options/raw-devices.js';
+import { slotsTakenBy, startsPrograms, usesOpenGl, withoutVga } from '../options/raw-devices.js';
 import { rawArguments } from '../options/raw-options.js';
 
 /** A program and its arguments. */
 export type CommandLine = [program: string, ...words: string[]];
 
 /** Sockets of a VM in its run directory, which is QEMU's working directory when it starts. */
-export const SOCKETS = { monitor: 'qemu.monitor', files: 'qemu.files', console: 'qemu.console', screen: 'qemu.spice' } as const;
+export const SOCKETS = {
+  monitor: 'qemu.monitor',
+  files: 'qemu.files',
+  console: 'qemu.console',
+  screen: 'qemu.spice',
+  vnc: 'qemu.vnc',
+} as const;
 
 /** The command line of one VM as a scriptlet sees it; {@link finishQemu} makes the final one. Pure. */
 export function renderQemu(plan: QemuPlan): CommandLine {
@@ -56,8 +62,15 @@ export function renderQemu(plan: QemuPlan): CommandLine {
 /** @param argv With all changes of the operator. Pure. */
 export function finishQemu([program, ...words]: CommandLine, plan: QemuPlan): CommandLine {
   const final = withFirmwareNodes(withOperatorsMemory(words), plan.firmware);
-  return [program, ...(plan.layout === undefined ? final : withSavedProperties(final, plan.layout))];
+  return [program, ...(plan.layout === undefined ? final : withSavedProperties(final, plan.layout)), ...vncServer(final, plan)];
 }
+
+/**
+ * The guest does not see it, and it has no state to save. It comes last, because QMP commands such as `set_password` mean the first
+ * VNC server, which has to be that of `raw.qemu`.
+ */
+const vncServer = (words: Words, { hasVnc }: QemuPlan): Words =>
+  hasVnc && !usesOpenGl(words) ? listed('-vnc', `unix:${SOCKETS.vnc}`, { id: 'qemu_vnc' }) : [];
 
 function fixedPorts({ spec, nics, disks, shares, functions }: QemuPlan): ReadonlyMap<string, number> {
   const names = [...[...nics, ...disks, ...shares].map((one) => one.spec.device), ...functions.map((one) => one.device)];

@@ -19,6 +19,7 @@ export interface QemuPlan {
   /** `tcg`: the host cannot virtualize, so QEMU translates the guest's code. */
   readonly accelerator: 'kvm' | 'tcg';
   readonly hasSpice: boolean;
+  readonly hasVnc: boolean;
   /** The devices that this QEMU can create. */
   readonly deviceModels: ReadonlySet<string>;
   readonly hardware: GuestHardware;

@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { totalmem, uptime } from 'node:os';
+import { join } from 'node:path';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
 import { ok, type Outcome, warning } from '../../../host/host-check.js';
@@ -19,6 +21,7 @@ export interface QemuHost {
   readonly reason: string;
   readonly accelerator: 'kvm' | 'tcg';
   readonly hasSpice: boolean;
+  readonly hasVnc: boolean;
   /** The devices that QEMU can create. Distributions put some into packages of their own. */
   readonly deviceModels: ReadonlySet<string>;
   /** The kernel moves network packets itself. */
@@ -54,16 +57,27 @@ async function hasKvm(cpuInfo: string): Promise<boolean> {
   return process.arch !== 'x64' || /^flags\s*:.* (vmx|svm)\b/m.test(cpuInfo);
 }
 
+/**
+ * Without its keyboard map, a QEMU with a VNC server does not start. `-L help` lists the directories in which QEMU looks for the map,
+ * and exits before the socket is opened. A build without VNC refuses the option, and lists nothing.
+ */
+async function offersVnc(program: string): Promise<boolean> {
+  const said = await run([program, '-vnc', 'unix:probe', '-L', 'help']).catch(() => undefined);
+  const folders = (said?.stdout ?? '').split('\n').filter((line) => line.startsWith('/'));
+  return folders.some((folder) => existsSync(join(folder, 'keymaps/en-us')));
+}
+
 const OWN_ARCHITECTURE = KERNEL_NAMES[process.arch] ?? process.arch;
 
 /** @param architecture Of the guests. Any but the host's is emulated. */
 export async function lookAtQemu(architecture = OWN_ARCHITECTURE): Promise<QemuHost> {
   const program = `qemu-system-${architecture}`;
   const cpuInfo = await readFile('/proc/cpuinfo', 'utf8');
-  const [said, spice, devices, kvm, hasVhostNet, online] = await Promise.all([
+  const [said, spice, hasVnc, devices, kvm, hasVhostNet, online] = await Promise.all([
     // Best-effort probes: a QEMU that cannot run is reported as missing, and the daemon starts without VMs.
     run([program, '--version']).catch(() => undefined),
     run([program, '-spice', 'help']).catch(() => undefined),
+    offersVnc(program),
     run([program, '-device', 'help']).catch(() => undefined),
     architecture === OWN_ARCHITECTURE && hasKvm(cpuInfo),
     isUsable('/dev/vhost-net'),
@@ -78,6 +92,7 @@ export async function lookAtQemu(architecture = OWN_ARCHITECTURE): Promise<QemuH
     accelerator: kvm ? 'kvm' : 'tcg',
     // Whatever its exit status: for an option's help that is 1.
     hasSpice: spice?.stdout.includes('disable-ticketing') === true,
+    hasVnc,
     deviceModels: new Set([...(devices?.stdout ?? '').matchAll(/^name "([^"]+)"/gm)].map(([, name = '']) => name)),
     hasVhostNet,
     memoryBytes: totalmem(),

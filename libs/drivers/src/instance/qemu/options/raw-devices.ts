@@ -32,3 +32,7 @@ export const slotsTakenBy = (raw: Words): number =>
 /** Network back ends start programs: the bridge helper, scripts of tap devices, an SMB server. */
 export const startsPrograms = (raw: Words, sections: readonly Section[]): boolean =>
   raw.some((word) => ['-netdev', '-nic', '-net'].includes(word)) || sections.some(({ group }) => group === 'netdev');
+
+/** QEMU refuses to start a VNC server beside a display that draws with OpenGL, such as `-spice gl=on`. */
+export const usesOpenGl = (words: Words): boolean =>
+  optionsIn(words).some((option) => /^--?(spice|display)$/.test(option[0]) && (entriesOf(option).get('gl') ?? 'off') !== 'off');

@@ -100,7 +100,7 @@ export async function startVm(paths: QemuPaths, spec: VmSpec, parts: StartParts)
   const plan: QemuPlan = {
     ...{ spec, agent, nics, functions, shares, tpm, layout, disks, user: QEMU_USER, logFile: files.log },
     ...{ hardware: parts.hardware, configSocket: parts.configSocket, deviceModels: host.deviceModels },
-    ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice },
+    ...{ program: host.program, version: host.version, accelerator: host.accelerator, hasSpice: host.hasSpice, hasVnc: host.hasVnc },
     topology: await topologyOf(spec, host, layout?.topology),
     memoryBytes: layout?.memoryBytes ?? memoryOf(spec, host),
     memorySlots: layout === undefined ? slotsFor(spec, addressableBy(spec, host)) : layout.memorySlots,
