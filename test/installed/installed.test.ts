@@ -90,6 +90,24 @@ afterAll(() => {
     expect(readable.split('\n').filter((path) => !/^(\/var\/lib\/incus\/networks\/incusbr0\/dnsmasq\.\S+)?$/.test(path))).toEqual([]);
   });
 
+  test('the daemon serves the web console and the manual, and the licences of their libraries and fonts are installed', () => {
+    const script = `require('node:http').get({ socketPath: '/var/lib/incus/unix.socket', path: process.argv[1] }, (reply) => {
+      process.exitCode = Number(reply.statusCode !== 200);
+      reply.pipe(process.stdout);
+    })`;
+    const get = (path: string): string => system.ok('/usr/lib/incus-ts/bin/node', '-e', script, path);
+    for (const page of ['/ui/instances', '/documentation/installing.html']) {
+      const [, asset = ''] = /<script [^>]*src="([^"]+)"/.exec(get(page)) ?? [];
+      expect(asset).toContain('/assets/');
+      expect(get(asset)).toContain('document');
+    }
+    const licensed = system.shell(
+      `grep -E '^(react|@novnc/novnc|@xterm/xterm|@fontsource-variable/inter) [0-9]' /usr/share/doc/incus-ts/third-parties.txt`,
+    );
+    expect(licensed.trim().split('\n')).toHaveLength(4);
+    expect(system.ok('cat', '/usr/share/doc/incus-ts/novnc/docs/LICENSE.MPL-2.0')).toContain('Mozilla Public License');
+  });
+
   test('a restart of the service leaves instances running, clients waiting, and nothing that looks like a crash', () => {
     const init = initOf('web');
     const before = mark();

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { request } from 'node:https';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';
@@ -26,6 +27,21 @@ function quickstartAs(user: { readonly uid?: number; readonly gid?: number }, ..
   return { text: stdout, seconds: (performance.now() - started) / 1000 };
 }
 
+/** Does what the console does with the printed link. @returns The host of the link. */
+async function logIn(text: string): Promise<string> {
+  const link = new URL(/^ {2}(https:\S+)$/m.exec(text)?.[1] ?? '');
+  const statusOf = (path: string, method: string, body = ''): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      const asked = request(new URL(path, link), { method, agent: false, rejectUnauthorized: false });
+      asked.once('response', (reply) => resolve(reply.resume().statusCode));
+      asked.once('error', reject).end(body);
+    });
+  expect(await statusOf(link.pathname, 'GET')).toBe(200);
+  expect(await statusOf('/1.0/x-auth/login', 'POST', JSON.stringify({ token: link.hash.slice(1) }))).toBe(200);
+  expect(text).toContain(`ssh -L ${link.port}:${link.host} `);
+  return link.hostname;
+}
+
 /** Everything on this machine that has its name or its folder. */
 function leftOvers(): string[] {
   const processes = readdirSync('/proc').filter((pid) => {
@@ -48,12 +64,13 @@ afterEach(() => {
 });
 
 describe('the quickstart', () => {
-  test('makes a cluster with a container on each member, survives its leader, is there at once the next time, and leaves nothing', () => {
+  test('makes a cluster with a container on each member, survives its leader, is there at once the next time, and leaves nothing', async () => {
     const first = quickstart();
     expect(first.text).toMatch(/"two" has joined by its token[\s\S]*"three" has joined by its token/);
     expect(first.text).toMatch(/c1 +\| RUNNING.*one[\s\S]*c2 +\| RUNNING.*two[\s\S]*c3 +\| RUNNING.*three/);
     expect(first.text).toMatch(/Written \d+ ms after the kill/);
     expect(first.text).toContain('Its container kept running');
+    await logIn(first.text);
     const second = quickstart();
     expect(second.text).not.toContain('Killing');
     expect(second.seconds).toBeLessThan(first.seconds / 2);
@@ -80,11 +97,12 @@ describe('the quickstart', () => {
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
 
-  test('runs on the fake driver without root, even for a user whom the machine does not know', () => {
+  test('runs on the fake driver without root, even for a user whom the machine does not know', async () => {
     const stranger = { uid: 54_321, gid: 54_321 };
     const { text } = quickstartAs(stranger, '--single');
     expect(text).toContain('Containers need root: running on the fake driver');
     expect(text).toMatch(/first +\| RUNNING/);
+    expect(await logIn(text)).toBe('127.0.0.1');
     quickstartAs(stranger, '--stop');
     expect(leftOvers()).toEqual([]);
   }, 120_000);

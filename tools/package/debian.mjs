@@ -162,6 +162,11 @@ const PACKAGES = {
         ...caches,
       ])
         stage.add(`apps/incusd/dist/${name}`, `${HOME}/apps/incusd/dist/${name}`);
+      for (const site of ['apps/console/dist/site', 'apps/incusd/dist/manual']) stage.addFolder(site, `${HOME}/${site}`);
+      // It also has the licences of the console's libraries and fonts.
+      stage.link('../incus-ts-client/third-parties.txt', 'usr/share/doc/incus-ts/third-parties.txt');
+      stage.addFolder('node_modules/@novnc/novnc', 'usr/share/doc/incus-ts/novnc', (path) => /LICENSE|AUTHORS/.test(path));
+      stage.add('deploy/licences/novnc.txt', 'usr/share/doc/incus-ts/novnc/README');
       stage.add('bin/incusd', `${HOME}/bin/incusd`, 0o755);
       stage.link('../lib/incus-ts/bin/incusd', 'usr/bin/incusd');
       stage.add('bin/lxd-to-incus', `${HOME}/bin/lxd-to-incus`, 0o755);
@@ -294,6 +299,7 @@ class Stage {
   /** @param {string} source @param {string} target @param {(path: string) => boolean} isWanted */
   addFolder(source, target, isWanted = () => true) {
     const from = join(root, source);
+    if (!existsSync(from)) throw new Error(`${source} is missing: run 'npm run build' first`);
     for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
       const path = relative(from, join(entry.parentPath ?? entry.path, entry.name));
       if (entry.isFile() && isWanted(path)) this.add(join(source, path), join(target, path));

@@ -4,6 +4,7 @@ import { ROOT, say, seconds, until } from './command.mjs';
 import { failover } from './failover.mjs';
 import { importImage } from './image.mjs';
 import { MEMBERS, membersOf } from './members.mjs';
+import { showWebConsole } from './web-console.mjs';
 
 /**
  * @import { Cluster } from '@incus/api/cluster/cluster.js'
@@ -44,6 +45,7 @@ The members run in the background. Talk to any of them, with this or the stock c
 Kill the leader again; stop and remove everything:
   npm run quickstart -- --kill
   npm run quickstart -- --stop`);
+  showWebConsole(first);
 }
 
 /** @param {Daemon} first */

@@ -1,17 +1,13 @@
 /** The members and their addresses: port 8443 in a namespace each, or free ports on loopback. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Daemon } from './daemon.mjs';
+import { freeAddresses, PORT } from './loopback.mjs';
 import { Namespaces } from './namespaces.mjs';
 
 /** @typedef {[Daemon, Daemon, Daemon]} Members In the order of MEMBERS. */
 
 export const MEMBERS = ['one', 'two', 'three'];
-const PORT = 8443;
-/** A member's Raft port is its API port plus this offset. */
-const LOG_OFFSET = 10_000;
-const PORT_MAX = 65_535;
 
 /** @param {import('./place.mjs').Place} place */
 export function membersOf(place) {
@@ -31,20 +27,7 @@ export function membersOf(place) {
 async function loopbackAddresses(dir) {
   const file = join(dir, 'addresses');
   if (existsSync(file)) return readFileSync(file, 'utf8').trim().split('\n');
-  const addresses = [];
-  for (let port = PORT; addresses.length < MEMBERS.length; port++) {
-    if (port + LOG_OFFSET > PORT_MAX) throw new Error('no ports are free on loopback');
-    if ((await isFree(port)) && (await isFree(port + LOG_OFFSET))) addresses.push(`127.0.0.1:${port}`);
-  }
+  const addresses = await freeAddresses(MEMBERS.length);
   writeFileSync(file, `${addresses.join('\n')}\n`);
   return addresses;
-}
-
-/** @param {number} port @returns {Promise<boolean>} */
-function isFree(port) {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(false));
-    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
-  });
 }

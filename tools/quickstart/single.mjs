@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { ROOT, say, seconds, until } from './command.mjs';
 import { Daemon } from './daemon.mjs';
 import { importImage } from './image.mjs';
+import { freeAddresses } from './loopback.mjs';
+import { showWebConsole } from './web-console.mjs';
 
 /** @import { Place } from './place.mjs' */
 
@@ -23,6 +25,8 @@ export async function single(place) {
     await daemon.waitReady();
   }
   if (!daemon.has('storage', 'default')) initialize(daemon);
+  if (daemon.lines(['config', 'get', 'core.https_address']).length === 0)
+    daemon.incus(['config', 'set', `core.https_address=${(await freeAddresses(1)).join()}`]);
   await launch(daemon, importImage(daemon));
   say(`Ready ${seconds(started)} after it was asked for`);
   daemon.shown(['list']);
@@ -34,6 +38,7 @@ The daemon runs in the background; its state is in ${daemon.dir}. Talk to it wit
   incus shell ${INSTANCE}
 Stop and remove everything again:
   npm run quickstart -- --stop`);
+  showWebConsole(daemon);
 }
 
 /** @param {Daemon} daemon */

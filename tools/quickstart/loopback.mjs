@@ -1,0 +1,26 @@
+/** Free ports on the loopback address, for daemons that have no namespace of their own. */
+import { createServer } from 'node:net';
+
+export const PORT = 8443;
+/** A member's Raft port is its API port plus this offset. */
+const LOG_OFFSET = 10_000;
+const PORT_MAX = 65_535;
+
+/** @param {number} count */
+export async function freeAddresses(count) {
+  const addresses = [];
+  for (let port = PORT; addresses.length < count; port++) {
+    if (port + LOG_OFFSET > PORT_MAX) throw new Error('no ports are free on loopback');
+    if ((await isFree(port)) && (await isFree(port + LOG_OFFSET))) addresses.push(`127.0.0.1:${port}`);
+  }
+  return addresses;
+}
+
+/** @param {number} port @returns {Promise<boolean>} */
+function isFree(port) {
+  return new Promise((resolve) => {
+    const probe = createServer();
+    probe.once('error', () => resolve(false));
+    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
+  });
+}
