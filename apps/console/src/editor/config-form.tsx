@@ -31,6 +31,7 @@ export function ConfigForm(props: ConfigFormProps): ReactNode {
 
 function Keys({
   keys,
+  source,
   value,
   onChange,
   inherited = {},
@@ -88,7 +89,7 @@ function Keys({
           ))}
         </div>
       )}
-      {!isReadOnly && (
+      {!isReadOnly && source.isShown?.('user.*') !== false && (
         <AddKey
           patterns={keys.map(({ name }) => name).filter(isPattern)}
           onAdd={(name) => {

@@ -14,17 +14,19 @@ export interface KeySource {
   readonly group?: string | undefined;
   /** Leaves out the keys that only the other type of instance has. */
   readonly instanceType?: string | undefined;
+  /** Leaves out the keys that a different form has. */
+  readonly isShown?: (name: string) => boolean;
 }
 
 export const useConfigMetadata = () => useApi<MetadataConfiguration>('/1.0/metadata/configuration', { refresh: 'never' });
 
-export function keysOf({ configs }: MetadataConfiguration, { entity, group: only, instanceType }: KeySource): ConfigKey[] {
+export function keysOf({ configs }: MetadataConfiguration, { entity, group: only, instanceType, isShown }: KeySource): ConfigKey[] {
   const other = { container: 'virtual machine', 'virtual-machine': 'container' }[instanceType ?? ''];
   const groups: [string, MetadataConfigGroup][] = Object.entries(configs[entity] ?? {});
   return groups
     .filter(([group]) => group !== 'volatile' && (only === undefined || group === only))
     .flatMap(([group, { keys }]) => keys.flatMap((entry) => Object.entries(entry).map(([name, key]) => ({ ...key, name, group }))))
-    .filter(({ condition }) => other === undefined || condition !== other);
+    .filter(({ name, condition }) => (other === undefined || condition !== other) && isShown?.(name) !== false);
 }
 
 /** `user.*` and `logging.NAME.types` stand for many keys. */

@@ -1,14 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
+import { MEMBER_POOL_KEYS, type StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { getNode, listServers } from '@incus/db/repositories/nodes.repository.js';
 import {
   defineStoragePool,
   deleteStoragePool,
   findStoragePool,
   insertWantedPool,
-  MEMBER_POOL_KEYS,
   setStoragePoolStatus,
   type StoragePoolRecord,
   updateStoragePool,

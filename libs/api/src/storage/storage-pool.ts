@@ -24,3 +24,15 @@ export interface StoragePoolPut {
 }
 
 export type StoragePoolState = ResourcesStoragePool;
+
+/** Keys whose value differs between cluster members. */
+export const MEMBER_POOL_KEYS: ReadonlySet<string> = new Set([
+  'size',
+  'source',
+  'source.wipe',
+  'volatile.initial_source',
+  'zfs.pool_name',
+  'lvm.thinpool_name',
+  'lvm.vg_name',
+  'lvm.vg.force_reuse',
+]);

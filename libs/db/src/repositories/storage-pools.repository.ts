@@ -1,4 +1,5 @@
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { storagePools, storagePoolsNodes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
@@ -8,18 +9,6 @@ import { refuseWitness } from './witnesses.js';
 /** Numbers of pool states in the `state` columns, as Incus has them; also what clients are shown. */
 const STATES = ['Pending', 'Created', 'Errored'] as const;
 export type StoragePoolStatus = (typeof STATES)[number];
-
-/** Keys that each member has for itself: they lie in rows with the member's id. */
-export const MEMBER_POOL_KEYS: ReadonlySet<string> = new Set([
-  'size',
-  'source',
-  'source.wipe',
-  'volatile.initial_source',
-  'zfs.pool_name',
-  'lvm.thinpool_name',
-  'lvm.vg_name',
-  'lvm.vg.force_reuse',
-]);
 
 export interface StoragePoolRecord {
   readonly id: number;

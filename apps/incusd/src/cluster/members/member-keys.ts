@@ -1,7 +1,8 @@
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
-import { listStoragePools, MEMBER_POOL_KEYS } from '@incus/db/repositories/storage-pools.repository.js';
+import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
+import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 import { listServers } from '@incus/db/repositories/nodes.repository.js';

@@ -53,16 +53,18 @@ interface ImagePickerProps {
   readonly onChange: (image: ImageChoice) => void;
   /** The fingerprint of an image to choose at first. */
   readonly suggested: string;
+  /** Leaves out the images of this server. */
+  readonly isCatalogOnly?: boolean;
 }
 
 /** Searches the images of this server and of the image server together. */
-export function ImagePicker({ type, value, onChange, suggested }: ImagePickerProps): ReactNode {
+export function ImagePicker({ type, value, onChange, suggested, isCatalogOnly }: ImagePickerProps): ReactNode {
   const inProject = useProjectUrl();
   const [query, setQuery] = useState('');
   const group = useId();
   const local = useApi<Image[]>(inProject('/1.0/images', { recursion: 1 }));
   const catalog = useApi<ImageCatalog>(inProject('/1.0/x-image-catalog'), { refresh: 'never' });
-  const stored = (local.data ?? []).filter((image) => image.type === type).map(localChoice);
+  const stored = (local.data ?? []).filter((image) => image.type === type && !isCatalogOnly).map(localChoice);
   const remote = (catalog.data?.images ?? [])
     .filter((image) => image.type === type)
     .toSorted((a, b) => rankOf(a) - rankOf(b) || compareNames(a.alias, b.alias))
@@ -70,7 +72,8 @@ export function ImagePicker({ type, value, onChange, suggested }: ImagePickerPro
   const shown = searched([...stored, ...remote], query, ({ title, detail }) => `${title} ${detail}`).slice(0, SHOWN_MAX);
   const first = stored.find(({ source }) => source.fingerprint === suggested) ?? stored[0];
   useEffect(() => {
-    if (value === undefined && first !== undefined) onChange(first);
+    // A list from an earlier page may lack the suggested image.
+    if (value === undefined && first !== undefined && !local.isFetching) onChange(first);
   });
 
   return (
@@ -96,7 +99,10 @@ export function ImagePicker({ type, value, onChange, suggested }: ImagePickerPro
       <Problem error={local.error} />
       {catalog.error && !catalog.isFetching && (
         <div className="row">
-          <p className="hint grow">Only the images on this server are listed. {catalog.error.message}</p>
+          <p className="hint grow">
+            {!isCatalogOnly && 'Only the images on this server are listed. '}
+            {catalog.error.message}
+          </p>
           <Button isSmall onClick={() => void catalog.refetch()}>
             Try again
           </Button>

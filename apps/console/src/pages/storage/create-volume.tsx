@@ -1,0 +1,96 @@
+import { type ReactNode, useState } from 'react';
+import { useNavigate } from '../../api/location.js';
+import { request, upload } from '../../api/requests.js';
+import { useSession } from '../../api/session.js';
+import { assignments, flag, incus, withoutEmpty } from '../../text/commands.js';
+import { FormDialog } from '../../ui/dialog.js';
+import { FileField, Select, TextField } from '../../ui/fields.js';
+import { isoNameOf, sizeOf } from '../instances/create/draft.js';
+import { MemberSelect } from '../objects/member-fields.js';
+import { isShared, placeFlags, type Pool, volumeCommand, type VolumeName, volumePage, volumesUrl } from './storage.js';
+
+/** The volume that a form will create, and the field for its member if it needs one. */
+function useNewVolume(pool: Pool, name: string): readonly [VolumeName, ReactNode] {
+  const { project, server } = useSession();
+  const hasMember = server.environment.server_clustered && !isShared(pool);
+  const own = server.environment.server_name;
+  const [member, setMember] = useState(hasMember && pool.locations.includes(own) ? own : '');
+  return [
+    { project, pool: pool.name, name: name.trim() || 'NAME', target: member || undefined },
+    hasMember && <MemberSelect hint="Only instances on this member can use the volume." value={member} onChange={setMember} />,
+  ];
+}
+
+const CONTENT_TYPES = [
+  { value: 'filesystem', label: 'File system' },
+  { value: 'block', label: 'Disk, for VMs' },
+];
+
+export function CreateVolume({ pool }: { readonly pool: Pool }): ReactNode {
+  const navigate = useNavigate();
+  const [name, setName] = useState('');
+  const [description, setDescription] = useState('');
+  const [type, setType] = useState('filesystem');
+  const [size, setSize] = useState('');
+  const [volume, memberField] = useNewVolume(pool, name);
+  const config = withoutEmpty({ size: sizeOf(size) });
+  return (
+    <FormDialog
+      title={`Create a volume in ${pool.name}`}
+      submitLabel="Create"
+      isIncomplete={name.trim() === ''}
+      command={volumeCommand('create', volume, assignments(config), type === 'block' && '--type=block', flag('description', description))}
+      onSubmit={async () => {
+        await request('POST', volumesUrl(volume), { name: volume.name, content_type: type, description, config });
+        navigate(volumePage(volume));
+      }}
+    >
+      <TextField label="Name" value={name} onChange={setName} required autoFocus />
+      <TextField label="Description" value={description} onChange={setDescription} />
+      <div className="field-row">
+        <Select label="Type" options={CONTENT_TYPES} value={type} onChange={setType} />
+        <TextField
+          label="Size in GiB"
+          value={size}
+          onChange={setSize}
+          placeholder={pool.config?.['volume.size'] ?? 'Default of the pool'}
+        />
+      </div>
+      {memberField}
+    </FormDialog>
+  );
+}
+
+/** A header takes only bytes. */
+const utf8Header = (text: string): string => String.fromCharCode(...new TextEncoder().encode(text));
+
+export function UploadVolume({ pool }: { readonly pool: Pool }): ReactNode {
+  const navigate = useNavigate();
+  const [file, setFile] = useState<File>();
+  const [typed, setName] = useState('');
+  const suggested = file === undefined ? '' : isoNameOf(file.name.replace(/\.\w+$/, ''));
+  const [volume, memberField] = useNewVolume(pool, typed.trim() || suggested);
+  const type = file === undefined || /\.iso$/i.test(file.name) ? 'iso' : 'disk';
+  return (
+    <FormDialog
+      title={`Upload an ISO or a disk to ${pool.name}`}
+      submitLabel="Upload"
+      isIncomplete={file === undefined}
+      command={incus('storage', 'volume', 'import', pool.name, file?.name ?? 'FILE', volume.name, flag('type', type), placeFlags(volume))}
+      onSubmit={async (onProgress) => {
+        if (file === undefined) return;
+        await upload(volumesUrl(volume), file, { headers: { 'x-incus-name': utf8Header(volume.name), 'x-incus-type': type }, onProgress });
+        navigate(volumePage(volume));
+      }}
+    >
+      <FileField
+        label="File"
+        hint="An .iso file becomes a CD-ROM. A qcow2, raw, vmdk, vdi, vhd or vhdx file becomes a disk."
+        onChange={setFile}
+        required
+      />
+      <TextField label="Name" value={typed} onChange={setName} placeholder={suggested} />
+      {memberField}
+    </FormDialog>
+  );
+}

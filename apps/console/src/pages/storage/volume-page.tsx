@@ -1,0 +1,165 @@
+import type { ReactNode } from 'react';
+import type { StorageVolume, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
+import { path } from '@incus/client/calls.js';
+import { useNavigate, usePathParameters, useSearchParameter } from '../../api/location.js';
+import { useApi } from '../../api/queries.js';
+import { request } from '../../api/requests.js';
+import { useMay, useProjectUrl, useSession } from '../../api/session.js';
+import { ObjectEditor } from '../../editor/object-editor.js';
+import { countOf, formatBytes } from '../../text/format.js';
+import { ConfirmDialog, RenameDialog } from '../../ui/dialog.js';
+import { Link } from '../../ui/link.js';
+import { Loaded, Problem } from '../../ui/notice.js';
+import { Card, Page } from '../../ui/page.js';
+import { Badge, Facts, Meter, Time } from '../../ui/values.js';
+import { Inherited } from '../objects/inherited.js';
+import { ObjectMenu } from '../objects/object-menu.js';
+import { ObjectPage, Sections } from '../objects/object-page.js';
+import { InUse } from '../objects/used-by.js';
+import {
+  contentName,
+  memberOf,
+  placeFlags,
+  type Pool,
+  sizeBytes,
+  volumeCommand,
+  type VolumeName,
+  volumePage,
+  volumeUrl,
+} from './storage.js';
+import { Attachments } from './volume-attachments.js';
+import { VolumeSnapshots } from './volume-snapshots.js';
+
+interface VolumeProps {
+  readonly at: VolumeName;
+  readonly volume: StorageVolume;
+}
+
+const parentOf = (pool: string) => ({ title: pool, to: path`/storage/${pool}` });
+
+/** `?target=MEMBER` is needed only if several members have a volume of this name. */
+export function VolumePage(): ReactNode {
+  const { pool, volume: name, tab } = usePathParameters('pool', 'volume', 'tab');
+  const [target] = useSearchParameter('target');
+  const asked = { project: useSession().project, pool, name, target: target || undefined };
+  return (
+    <ObjectPage title={name} parent={parentOf(pool)} query={useApi<StorageVolume>(volumeUrl(asked))}>
+      {(volume) => <Shown at={{ ...asked, target: memberOf(volume) }} volume={volume} tab={tab} />}
+    </ObjectPage>
+  );
+}
+
+function Shown({ at, volume, tab }: VolumeProps & { readonly tab: string }): ReactNode {
+  const navigate = useNavigate();
+  const may = useMay(`storage_volume/${at.pool}/custom/${at.name}`);
+  const canEdit = may('storage_volume', 'can_edit');
+  const rename = (
+    <RenameDialog
+      name={at.name}
+      command={(name) => volumeCommand('rename', at, name)}
+      onRename={async (name) => {
+        await request('POST', volumeUrl(at), { name });
+        navigate(volumePage({ ...at, name }));
+      }}
+    />
+  );
+  return (
+    <Page
+      title={at.name}
+      parent={parentOf(at.pool)}
+      description={volume.description}
+      badges={<Badge>{contentName(volume.content_type)}</Badge>}
+      manual="storage#volumes"
+      actions={<ObjectMenu rename={canEdit && rename} remove={canEdit && <DeleteVolume at={at} volume={volume} />} />}
+    >
+      <Inherited feature="storage.volumes" />
+      <Sections
+        base={volumePage(at)}
+        current={tab}
+        tabs={[
+          { id: '', title: 'Overview', content: <Overview at={at} volume={volume} /> },
+          { id: 'configuration', title: 'Configuration', content: <Configuration at={at} isReadOnly={!canEdit} /> },
+          {
+            id: 'snapshots',
+            title: 'Snapshots',
+            isHidden: volume.content_type === 'iso',
+            content: <VolumeSnapshots at={at} volume={volume} may={may} />,
+          },
+        ]}
+      />
+    </Page>
+  );
+}
+
+function Overview({ at, volume }: VolumeProps): ReactNode {
+  const state = useApi<StorageVolumeState>(volumeUrl(at, '/state'), { refresh: 'actions', everyMs: 15_000 });
+  const [used, size] = [state.data?.usage?.used, sizeBytes(volume)];
+  const hasMeter = used !== undefined && size > 0 && volume.content_type !== 'iso';
+  return (
+    <div className="with-aside">
+      <Attachments at={at} volume={volume} />
+      <Card title="Details">
+        {hasMeter && <Meter label="Space" used={used} total={size} format={formatBytes} />}
+        <Facts
+          facts={{
+            Size: !hasMeter && (size > 0 ? formatBytes(size) : 'No limit'),
+            Used: size === 0 && used !== undefined && formatBytes(used),
+            Pool: <Link to={path`/storage/${at.pool}`}>{at.pool}</Link>,
+            Member: at.target && <Link to={path`/cluster/${at.target}`}>{at.target}</Link>,
+            Created: <Time value={volume.created_at} never="Unknown" />,
+          }}
+        />
+        <Problem error={state.error} />
+      </Card>
+    </div>
+  );
+}
+
+function Configuration({ at, isReadOnly }: { readonly at: VolumeName; readonly isReadOnly: boolean }): ReactNode {
+  return (
+    <Loaded query={useApi<Pool>(useProjectUrl()(path`/1.0/storage-pools/${at.pool}`))}>
+      {({ driver }) => (
+        <ObjectEditor
+          url={volumeUrl(at)}
+          name={at.name}
+          writable={['description', 'config']}
+          keys={{ entity: `storage_volume_${driver}` }}
+          featured={['size', 'snapshots.schedule', 'snapshots.expiry']}
+          command={(verb) => ['storage', 'volume', verb, at.pool, at.name, placeFlags(at)]}
+          isReadOnly={isReadOnly}
+        />
+      )}
+    </Loaded>
+  );
+}
+
+function DeleteVolume({ at, volume }: VolumeProps): ReactNode {
+  const navigate = useNavigate();
+  const snapshots = useApi<string[]>(volumeUrl(at, '/snapshots'), { refresh: 'actions' }).data;
+  const backups = useApi<string[]>(volumeUrl(at, '/backups'), { refresh: 'actions' }).data;
+  if (volume.used_by.length > 0)
+    return (
+      <InUse name={at.name} urls={volume.used_by}>
+        To delete the volume, first detach it.
+      </InUse>
+    );
+  const isCounted = snapshots !== undefined && backups !== undefined;
+  return (
+    <ConfirmDialog
+      title={`Delete ${at.name}`}
+      submitLabel="Delete"
+      typed={at.name}
+      loses={[
+        `all data in ${at.name}${at.target === undefined ? '' : ` on ${at.target}`}`,
+        !isCounted && 'its snapshots and the backups that are stored on the server',
+        isCounted && snapshots.length > 0 && `its ${countOf(snapshots.length, 'snapshot')}`,
+        isCounted && backups.length > 0 && `its ${countOf(backups.length, 'backup')} on the server`,
+      ]}
+      command={volumeCommand('delete', at)}
+      onSubmit={async () => {
+        await request('DELETE', volumeUrl(at));
+        navigate(parentOf(at.pool).to);
+      }}
+    />
+  );
+}
