@@ -5,7 +5,7 @@ import { printLine } from '../output/stdio.js';
 import { LocalProxy } from './remote/local-proxy.js';
 import type { Guard } from './remote/local-proxy.js';
 
-const COOKIE = 'auth_token';
+const PARAMETER = 'auth_token';
 
 export const webui = command({
   name: 'webui',
@@ -20,7 +20,7 @@ export const webui = command({
     const [token, launchToken] = [randomUUID(), randomUUID()];
     const proxy = new LocalProxy(client, tokenGuard(token, launchToken));
     await proxy.listen({ host: '127.0.0.1', port: 0 });
-    const url = `http://127.0.0.1:${proxy.port}/ui?${COOKIE}=`;
+    const url = `http://127.0.0.1:${proxy.port}/ui?${PARAMETER}=`;
     printLine(`Web server running at: ${url}${token}`);
     openBrowser(`${url}${launchToken}`);
     await proxy.ended(0);
@@ -34,13 +34,15 @@ export const webui = command({
 export function tokenGuard(token: string, launchToken: string): Guard {
   let isLaunched = false;
   return (request) => {
-    const given = new URLSearchParams(request.url!.split('?')[1]).get(COOKIE) ?? '';
+    const given = new URLSearchParams(request.url!.split('?')[1]).get(PARAMETER) ?? '';
+    // Browsers share cookies among the ports of a host, and a second `incus webui` must not replace this one's.
+    const name = `${PARAMETER}_${request.socket.localPort}`;
     const isLaunch = !isLaunched && isSame(given, launchToken);
     isLaunched ||= isLaunch;
     if (isLaunch || isSame(given, token))
-      return { isAdmitted: true, headers: { 'set-cookie': `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict` } };
+      return { isAdmitted: true, headers: { 'set-cookie': `${name}=${token}; Path=/; HttpOnly; SameSite=Strict` } };
     const cookies = (request.headers.cookie ?? '').split(/; */);
-    return { isAdmitted: cookies.some((cookie) => isSame(cookie, `${COOKIE}=${token}`)) };
+    return { isAdmitted: cookies.some((cookie) => isSame(cookie, `${name}=${token}`)) };
   };
 }
 

@@ -84,6 +84,7 @@ export class AuditTrail implements Auditor {
     const key = this.keys.get(request);
     const begun = key === undefined ? undefined : (this.pending.get(key)?.entry ?? this.ofStrangers.get(request));
     if (key === undefined || begun === undefined) return;
+    this.keys.delete(request);
     const status = reply.raw.statusCode;
     const note = auditNoteOf(request);
     // Anybody can send what is refused: strangers must not fill the log. Their failed logins are recorded up to a limit.

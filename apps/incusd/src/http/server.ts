@@ -148,6 +148,11 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   fastify.addHook('onRequest', acceptStale);
   const { onAnswer, auditor, fullDisk } = options;
   if (fullDisk !== undefined) fastify.addHook('preHandler', (request, reply, done) => fullDisk.serve(request, reply, done));
+  // Fastify runs no `onResponse` for a client that has hung up, although its change was made.
+  fastify.addHook('onSend', (request, reply, _payload, done) => {
+    if (request.raw.socket.destroyed) auditor?.ended(request, reply);
+    done();
+  });
   fastify.addHook('onResponse', async (request, reply) => {
     auditor?.ended(request, reply);
     if (reply.raw.statusCode === 202) options.traffic?.noteOperation(basename(String(reply.getHeader('location'))));

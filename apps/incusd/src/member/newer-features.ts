@@ -104,8 +104,8 @@ export type NewerFeature = keyof typeof NEWER_FEATURES;
 /** A call changes nothing that other members read, so it needs only the called member to be upgraded. */
 export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   cpus: 19,
-  glances: 19,
+  glances: 20,
   health: 19,
   supportFiles: 19,
-  usage: 19,
+  usage: 20,
 };

@@ -1,6 +1,7 @@
 import type { SqlValue } from '../sqlite/connection.js';
 import type { Tx, View } from '../store/store.js';
 import { HAS_ITS_CERTIFICATE, type Holder, HOLDER_COLUMNS, holderValues } from './auth-holders.js';
+import { invalid } from '@incus/base/fault.js';
 
 /** For each holder. A further one replaces the oldest. */
 export const LOGINS_MAX = 100;
@@ -53,8 +54,19 @@ export function insertAuthLogin(tx: Tx, login: Omit<AuthLoginRecord, 'id'>): voi
     ...[tx.nextId('auth_logins'), login.uuid, ...holderValues(login), login.method, login.passkeyId, login.parentId],
     ...[Number(login.isTemporary), login.proofHash, login.cookieHash, login.address, login.userAgent, login.createdAt, login.expiresAt],
   );
-  const surplus = 'SELECT id FROM auth_logins WHERE kind = ? AND holder = ? ORDER BY created_at DESC, id DESC LIMIT -1 OFFSET ?';
-  for (const { id } of tx.all<{ id: number }>(surplus, login.kind, login.holder, LOGINS_MAX)) deleteAuthLogin(tx, id);
+  // Deleting a login that the new one came from would delete the new one too.
+  const lineage: number[] = [];
+  const parentOf = (id: number): number | null =>
+    tx.get<{ id: number | null }>('SELECT parent_id AS id FROM auth_logins WHERE id = ?', id)?.id ?? null;
+  for (let id = login.parentId; id !== null; id = parentOf(id)) lineage.push(id);
+  if (lineage.length >= LOGINS_MAX)
+    throw invalid(`This link continues a chain of ${LOGINS_MAX} logins. Create one with "incus auth login-link"`);
+  const all = tx.all<{ id: number }>(
+    'SELECT id FROM auth_logins WHERE kind = ? AND holder = ? ORDER BY created_at DESC, id DESC',
+    login.kind,
+    login.holder,
+  );
+  for (const { id } of all.filter((row) => !lineage.includes(row.id)).slice(LOGINS_MAX - lineage.length)) deleteAuthLogin(tx, id);
 }
 
 /** Also deletes its links, and the logins that came from them. */

@@ -40,7 +40,7 @@ test('the web interface is for who has the token, or the cookie that was given f
   const get = (path: string, cookie = ''): Promise<Response> => fetch(`http://127.0.0.1:${proxy.port}${path}`, { headers: { cookie } });
   expect((await get('/1.0')).status).toBe(401);
   expect((await get('/ui?auth_token=guessed')).status).toBe(401);
-  expect((await get('/1.0', 'auth_token=guessed')).status).toBe(401);
+  expect((await get('/1.0', `auth_token_${proxy.port}=guessed`)).status).toBe(401);
   const first = await get('/ui?auth_token=secret');
   expect(await first.text()).toBe('GET /ui?auth_token=secret');
   const cookie = first.headers.get('set-cookie')!.split(';')[0]!;
@@ -52,7 +52,7 @@ test("the token on the browser's command line works once", async () => {
   const proxy = new LocalProxy(client, tokenGuard('secret', 'launch'));
   await proxy.listen({ host: '127.0.0.1', port: 0 });
   const get = (): Promise<Response> => fetch(`http://127.0.0.1:${proxy.port}/ui?auth_token=launch`);
-  expect((await get()).headers.get('set-cookie')).toContain('auth_token=secret;');
+  expect((await get()).headers.get('set-cookie')).toContain(`auth_token_${proxy.port}=secret;`);
   expect((await get()).status).toBe(401);
   proxy.close();
 });

@@ -25,8 +25,9 @@ function forwarded(request: IncomingMessage): Record<string, string> {
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined && !HOP_HEADERS.has(name)) headers[name] = Array.isArray(value) ? value.join(', ') : value;
   }
-  // The server accepts a page's websocket only if its origin is the host that the browser asked for.
-  return { ...headers, 'x-forwarded-host': request.headers.host ?? '' };
+  // The server accepts a page's websocket only if its origin is the host that the browser asked for. Other requests must not
+  // name this proxy, or login links would lead to it.
+  return request.headers.upgrade === undefined ? headers : { ...headers, 'x-forwarded-host': request.headers.host ?? '' };
 }
 
 /** Says whether a request is passed on. When it is not, the guard has said what the response needs; it is sent as it is. */

@@ -31,6 +31,8 @@ const READY_MS = 5_000;
 
 /** The state of a guest with 500 interfaces. */
 const STATE_BYTES_MAX = 256 * 1024;
+/** Enough for two thousand NICs. The whole reply is decoded on the main thread, and an open console asks every few seconds. */
+const FULL_STATE_BYTES_MAX = 1024 * 1024;
 
 /** How often an agent is asked, a second apart, until its guest counts as one without. */
 const ANNOUNCE_TRIES = 10;
@@ -113,7 +115,7 @@ export class StockAgents implements GuestAgents {
   }
 
   async state(spec: VmSpec): Promise<GuestState> {
-    return await this.client(spec).ask(StateSchema, 'GET', '/1.0/state');
+    return await this.client(spec).ask(StateSchema, 'GET', '/1.0/state', { bytesMax: FULL_STATE_BYTES_MAX });
   }
 
   async memoryBytes(spec: VmSpec): Promise<number> {

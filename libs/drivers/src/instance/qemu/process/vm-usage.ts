@@ -10,9 +10,11 @@ export function processUsage(pid: number, { nics }: Pick<VmSpec, 'nics'>): Usage
     const bytes = numberIn(io, pattern);
     return bytes === undefined ? undefined : new Map([['process', bytes]]);
   };
+  const resident = numberIn(status, /^VmRSS:\s+(\d+) kB$/m, 1024);
   return {
     cpuSeconds: stat === undefined ? undefined : cpuSeconds(stat),
-    memoryBytes: numberIn(status, /^VmRSS:\s+(\d+) kB$/m, 1024),
+    // The kernel counts huge pages apart.
+    memoryBytes: resident && resident + (numberIn(status, /^HugetlbPages:\s+(\d+) kB$/m, 1024) ?? 0),
     readBytes: counter(/^read_bytes: (\d+)$/m),
     writtenBytes: counter(/^write_bytes: (\d+)$/m),
     ...hostSideTraffic(nics),
