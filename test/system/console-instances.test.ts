@@ -145,6 +145,15 @@ withBrowser('instances in the console', () => {
     expect(['limits.cpu', 'user.owner'].map((key) => ok('config', 'get', 'web', key))).toEqual(['1', 'ann']);
   });
 
+  test("a description that the instance's ETag leaves out is not overwritten either", async () => {
+    await admin.fill('limits.memory', '300MiB');
+    await admin.click('Review changes');
+    ok('config', 'set', 'web', '--property', 'description=Shop');
+    await expect(admin.submit()).rejects.toThrow('web was changed while you edited it');
+    await admin.submit();
+    expect(ok('list', '^web$', '--format=csv', '--columns=d,limits.memory')).toBe('Shop,300MiB');
+  });
+
   test('YAML keeps values as typed, and its errors name the line', async () => {
     await admin.click('YAML');
     const field = admin.page.getByRole('textbox', { name: 'YAML' });
@@ -245,6 +254,28 @@ withBrowser('instances in the console', () => {
     await admin.submit();
     await admin.sees('3 instances');
     expect(status('db2')).toBe('');
+  });
+
+  test('a protected instance is not even stopped by a deletion', async () => {
+    ok('config', 'set', 'web', 'security.protection.delete=true');
+    await admin.choose('Actions for web', 'Delete');
+    await admin.fill('Type web to confirm', 'web');
+    await expect(admin.submit()).rejects.toThrow('protected');
+    ok('config', 'unset', 'web', 'security.protection.delete');
+    await admin.click('Cancel');
+    expect(status('web')).toBe('RUNNING');
+  });
+
+  test('a form starts afresh in another project, also one that is named like a number', async () => {
+    ok('project', 'create', '1e3');
+    await admin.click('Create instance');
+    await admin.fill('Name', 'draft');
+    await admin.select('Project', '1e3');
+    await admin.sees('Not chosen yet');
+    expect([await admin.page.getByLabel('Name', { exact: true }).inputValue(), admin.page.url()]).toEqual([
+      '',
+      `${admin.origin}/ui/create-instance?project=1e3`,
+    ]);
   });
 
   test('a viewer sees instances and is offered no change', async () => {

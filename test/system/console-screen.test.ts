@@ -39,7 +39,7 @@ const LIT_PIXELS = `(() => {
     await bed.dispose();
   });
 
-  test('it boots from an uploaded ISO, and a second browser can take its screen over', async () => {
+  test('it boots from an uploaded ISO, shares its screen, and gives its text console to one browser at a time', async () => {
     const [directory, iso] = [join(daemon.dir, 'media'), join(daemon.dir, 'My Installer (1).iso')];
     mkdirSync(directory);
     copyFileSync(machineFiles().disk, join(directory, 'efi.img'));
@@ -60,6 +60,13 @@ const LIT_PIXELS = `(() => {
 
     const second = await bed.logIn(daemon);
     await second.go('/instances/desktop/screen');
+    await second.sees(/^Connected$/);
+    await admin.sees(/^Connected$/);
+    for (const visitor of [admin, second]) {
+      await visitor.click('Terminal');
+      await visitor.click('Text console');
+      await visitor.sees(visitor === admin ? /^Connected$/ : 'already connected');
+    }
     await second.click('Take it over');
     await second.sees(/^Connected$/);
     await admin.sees(/^Disconnected$/);

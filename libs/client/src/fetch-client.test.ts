@@ -43,6 +43,13 @@ test('a wait goes on after the time of one request is over, and reports progress
   expect([seen, warnings]).toEqual([[undefined, 'half'], ['Mind this']]);
 });
 
+test('a wait that is interrupted gets the outcome from the history', async () => {
+  const ended = { ...RUNNING, status: 'Success', status_code: 200 };
+  replies.push([502, 'Bad Gateway'], [404, errorEnvelope(404, 'Operation not found')], [200, syncEnvelope(ended)]);
+  expect(await client.wait(RUNNING)).toEqual(ended);
+  expect(asked.at(-1)).toBe('/1.0/x-operations/a');
+});
+
 test('a failed operation is an error although its reply has the status 200', async () => {
   replies.push([200, errorEnvelope(409, 'It exists')]);
   await expect(client.wait(RUNNING)).rejects.toMatchObject({ status: 409, message: 'It exists' });

@@ -10,7 +10,7 @@ export interface FetchClientOptions {
   /** Asked before every request. */
   readonly headers?: (() => Readonly<Record<string, string>>) | undefined;
   /** Called for each warning on a successful reply or operation. */
-  readonly onWarning?: ((text: string) => void) | undefined;
+  readonly onWarning?: ((text: string, isOfRead: boolean) => void) | undefined;
 }
 
 export interface WaitOptions {
@@ -23,6 +23,8 @@ export interface WaitOptions {
 const WAIT_SECONDS = 1;
 /** The server's answer when that time is over. */
 const NOT_YET = 'context deadline exceeded';
+/** A second apart. */
+const INTERRUPTED_ATTEMPTS = 30;
 
 /** A client on `fetch`, for browsers. It imports nothing from Node. */
 export class FetchClient {
@@ -65,7 +67,8 @@ export class FetchClient {
     });
     const response = await reaching(sent, signal);
     if (!response.ok) envelopeOf(response.status, await reaching(response.text(), signal));
-    for (const text of warningsOf({ 'x-incus-warning': response.headers.get('x-incus-warning') ?? '' })) this.options.onWarning?.(text);
+    for (const text of warningsOf({ 'x-incus-warning': response.headers.get('x-incus-warning') ?? '' }))
+      this.options.onWarning?.(text, method === 'GET');
     return response;
   }
 
@@ -77,19 +80,39 @@ export class FetchClient {
     let operation = started;
     while (!isFinalStatus(operation.status_code)) {
       onProgress?.(operation);
-      const url = path`/1.0/operations/${started.id}`;
-      const { value } = await this.get<Operation>(`${url}/wait`, { query: { timeout: WAIT_SECONDS }, signal }).catch((error: unknown) => {
-        if (!(error instanceof ApiError) || error.message !== NOT_YET) throw error;
-        return this.get<Operation>(url, { signal });
-      });
-      operation = value;
+      operation = await this.stateOf(started.id, signal);
     }
     if (operation.status !== 'Success') throw new OperationError(operation.err || `Operation ${operation.status.toLowerCase()}`, operation);
     const warning = operation.metadata?.['x_warning'];
-    if (typeof warning === 'string') this.options.onWarning?.(warning);
+    if (typeof warning === 'string') this.options.onWarning?.(warning, false);
     return operation;
   }
+
+  /** The work goes on while its server cannot be reached, so a short interruption is not its failure. */
+  private async stateOf(id: string, signal: AbortSignal | undefined): Promise<Operation> {
+    const url = path`/1.0/operations/${id}`;
+    let failure: unknown;
+    try {
+      return (await this.get<Operation>(`${url}/wait`, { query: { timeout: WAIT_SECONDS }, signal })).value;
+    } catch (error) {
+      if (!isInterruption(error) && !(error instanceof ApiError && error.message === NOT_YET)) throw error;
+    }
+    for (let attempt = 0; attempt < INTERRUPTED_ATTEMPTS; attempt++) {
+      if (attempt > 0) await new Promise((resolve) => setTimeout(resolve, WAIT_SECONDS * 1000));
+      try {
+        return (await this.get<Operation>(url, { signal })).value;
+      } catch (error) {
+        if (hasStatus(error, 404)) return (await this.get<Operation>(path`/1.0/x-operations/${id}`, { signal })).value;
+        if (!isInterruption(error)) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
+  }
 }
+
+const isInterruption = (error: unknown): boolean =>
+  error instanceof ConnectError || [502, 503, 504].some((status) => hasStatus(error, status));
 
 /** @throws ApiError for a refusal, and for a body that is not from an Incus server, such as the error page of a proxy */
 export function envelopeOf<T>(status: number, text: string): Envelope<T> {

@@ -1,7 +1,7 @@
 import { LOGIN_PROOF_HEADER, LOGIN_PROOF_PARAMETER } from '@incus/api/access/auth-login.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { FetchClient } from '@incus/client/fetch-client.js';
-import { notify } from './notifications.js';
+import { notify, notifyOfState } from './notifications.js';
 
 const PROOF_KEY = 'incus.login';
 
@@ -17,7 +17,10 @@ export function loginHeaders(): Record<string, string> {
   return proof === undefined ? {} : { [LOGIN_PROOF_HEADER]: proof };
 }
 
-export const client = new FetchClient({ headers: loginHeaders, onWarning: (text) => notify(text, 'warning') });
+export const client = new FetchClient({
+  headers: loginHeaders,
+  onWarning: (text, isOfRead) => (isOfRead ? notifyOfState(text) : notify(text, 'warning')),
+});
 
 const withProof = (url: string): string => appendQuery(url, { [LOGIN_PROOF_PARAMETER]: loginProof.get() });
 

@@ -6,6 +6,8 @@ import { envelopeOf } from '@incus/client/fetch-client.js';
 import { formatBytes, messageOf } from '../text/format.js';
 import { client, loginHeaders } from './client.js';
 import { refreshQueries } from './queries.js';
+import { useEffect, useRef } from 'react';
+import { notify } from './notifications.js';
 
 /** Receives a line about how far the work has come. */
 export type Progress = (text: string) => void;
@@ -77,6 +79,12 @@ export async function update<T>(url: string, change: (current: T) => object): Pr
   }
 }
 
+/** An error is shown at once, and a success with the screen that it leads to. */
+async function refreshAfter(failure: Error | null): Promise<void> {
+  const refreshed = refreshQueries('actions');
+  if (failure === null) await Promise.race([refreshed, new Promise((resolve) => setTimeout(resolve, REFRESH_WAITED_MS))]);
+}
+
 export interface Action<Input> {
   readonly run: (input: Input) => void;
   readonly isBusy: boolean;
@@ -84,11 +92,25 @@ export interface Action<Input> {
   readonly reset: () => void;
 }
 
-/** Runs a change for a button or form, and then refreshes the screen. Show `error` next to that button. */
+/**
+ * Runs a change for a button or form, and then refreshes the screen. Show `error` next to that button. The error of a run that has
+ * lost that place, because another run began or the component is gone, becomes a notification.
+ */
 export function useAction<Input = void>(work: (input: Input) => Promise<unknown>): Action<Input> {
+  const shownRun = useRef<object>(undefined);
+  useEffect(() => () => (shownRun.current = undefined), []);
   const { mutate, isPending, error, reset } = useMutation({
-    mutationFn: (input: Input) => work(input),
-    onSettled: () => Promise.race([refreshQueries('actions'), new Promise((resolve) => setTimeout(resolve, REFRESH_WAITED_MS))]),
+    mutationFn: async (input: Input) => {
+      const run = {};
+      shownRun.current = run;
+      try {
+        return await work(input);
+      } catch (failure) {
+        if (shownRun.current !== run) notify(messageOf(failure), 'warning');
+        throw failure;
+      }
+    },
+    onSettled: (_result, failure) => refreshAfter(failure),
   });
   return { run: mutate, isBusy: isPending, error, reset };
 }

@@ -74,6 +74,8 @@ function Editor(props: ObjectEditorProps & { readonly current: Versioned<Draft> 
   const isChanged = text === undefined ? !isSame(draft, base.value) : text !== yamlOf(base.value);
   useBlocker({ disabled: !isChanged, shouldBlockFn: () => !confirm('Leave this page and discard your changes?') });
 
+  // Without changes, the form follows the server again.
+  if (edit !== undefined && !isChanged) setEdit(undefined);
   const change = (fields: Draft): void => setEdit({ base, draft: { ...draft, ...fields } });
   const discard = (): void => {
     setEdit(undefined);
@@ -164,15 +166,21 @@ function Review({
 }: ObjectEditorProps & { readonly edit: Edit; readonly onSaved: () => void }): ReactNode {
   const [{ base, draft }, setEdit] = useState(edit);
   const save = async (): Promise<void> => {
-    try {
-      await request('PUT', url, draft, { etag: base.etag });
-    } catch (error) {
-      if (!isConflict(error)) throw error;
-      const theirs = writableOf(await client.get<Draft>(url), writable);
+    const read = async (): Promise<Versioned<Draft>> => writableOf(await client.get<Draft>(url), writable);
+    const startOver = (theirs: Versioned<Draft>): never => {
       setEdit({ base: theirs, draft: merged(base.value, draft, theirs.value) });
       throw new Error(
         `${name} was changed while you edited it, so nothing was saved. Review your changes to the new version, then save again`,
       );
+    };
+    // An ETag leaves out some fields, as in Incus: that of an instance has no description.
+    const current = await read();
+    if (!isSame(current.value, base.value)) startOver(current);
+    try {
+      await request('PUT', url, draft, { etag: current.etag });
+    } catch (error) {
+      if (!isConflict(error)) throw error;
+      startOver(await read());
     }
     onSaved();
     notify(`Saved ${name}`);

@@ -18,7 +18,12 @@ import { Gate } from './gate.js';
 
 const PAGES = [overview, setup, instances, cluster, storage, networks, images, profiles, projects, access, activity, settings].flat();
 
-const root = createRootRoute({ component: Gate, notFoundComponent: NotFound });
+const root = createRootRoute({
+  component: Gate,
+  notFoundComponent: NotFound,
+  // Without it, `remountDeps` gets no query.
+  validateSearch: (search: Record<string, unknown>) => search,
+});
 
 const pages = PAGES.map(({ path, load }) =>
   createRoute({

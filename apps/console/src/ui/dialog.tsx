@@ -7,9 +7,12 @@ import { Button } from './button.js';
 import { EqualCommand } from './command.js';
 import { TextField } from './fields.js';
 import { Problem } from './notice.js';
+import { useBlocker } from '@tanstack/react-router';
 
 const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement } | undefined>(undefined);
 let lastId = 0;
+
+const DISCARD = 'Discard your changes?';
 
 /** Shows a dialog instead of the current one: `openDialog(<RenameInstance … />)`. */
 export const openDialog = (dialog: ReactElement): void => shown.set({ id: ++lastId, dialog });
@@ -26,14 +29,20 @@ interface DialogProps {
   readonly children: ReactNode;
 }
 
-function Frame({ title, isWide, isLocked, children }: DialogProps & { readonly isLocked?: boolean }): ReactNode {
+function Frame({
+  title,
+  isWide,
+  isLocked,
+  onClose = closeDialog,
+  children,
+}: DialogProps & { readonly isLocked?: boolean; readonly onClose?: () => void }): ReactNode {
   return (
-    <ModalOverlay className="overlay" isOpen isKeyboardDismissDisabled={isLocked} onOpenChange={closeDialog}>
+    <ModalOverlay className="overlay" isOpen isKeyboardDismissDisabled={isLocked} onOpenChange={onClose}>
       <Modal className={isWide ? 'modal wide' : 'modal'}>
         <AriaDialog className="dialog">
           <div className="dialog-head">
             <Heading slot="title">{title}</Heading>
-            <Button tone="quiet" isSmall icon={X} aria-label="Close" disabled={isLocked} onClick={closeDialog} />
+            <Button tone="quiet" isSmall icon={X} aria-label="Close" disabled={isLocked} onClick={onClose} />
           </div>
           {children}
         </AriaDialog>
@@ -63,9 +72,20 @@ export interface FormDialogProps extends DialogProps {
   readonly isDanger?: boolean;
   /** Besides what the browser checks by `required` and `pattern`. */
   readonly isIncomplete?: boolean;
+  /** Closing it asks first. */
+  readonly hasUnsavedText?: boolean;
 }
 
-export function FormDialog({ submitLabel, command, onSubmit, isDanger, isIncomplete, children, ...frame }: FormDialogProps): ReactNode {
+export function FormDialog({
+  submitLabel,
+  command,
+  onSubmit,
+  isDanger,
+  isIncomplete,
+  hasUnsavedText,
+  children,
+  ...frame
+}: FormDialogProps): ReactNode {
   const [progress, setProgress] = useState('');
   const action = useAction(async () => {
     const own = shown.get();
@@ -73,13 +93,15 @@ export function FormDialog({ submitLabel, command, onSubmit, isDanger, isIncompl
     await onSubmit(setProgress);
     if (shown.get() === own) closeDialog();
   });
+  useBlocker({ disabled: !hasUnsavedText, shouldBlockFn: () => !confirm(DISCARD) });
+  const close = (): void => void ((!hasUnsavedText || confirm(DISCARD)) && closeDialog());
   const submit = (event: FormEvent): void => {
     event.preventDefault();
     if (!action.isBusy && !isIncomplete) action.run();
   };
   return (
-    // It stays open while the server works, because an error would have no place otherwise.
-    <Frame {...frame} isLocked={action.isBusy}>
+    // While the server works, Esc would look as if it cancelled the work.
+    <Frame {...frame} isLocked={action.isBusy} onClose={close}>
       <form onSubmit={submit}>
         <div className="dialog-body">
           {children}
@@ -94,9 +116,7 @@ export function FormDialog({ submitLabel, command, onSubmit, isDanger, isIncompl
           <span className="progress muted" role="status">
             {action.isBusy && progress}
           </span>
-          <Button disabled={action.isBusy} onClick={closeDialog}>
-            Cancel
-          </Button>
+          <Button onClick={close}>{action.isBusy ? 'Hide' : 'Cancel'}</Button>
           <Button type="submit" tone={isDanger ? 'danger' : 'primary'} isBusy={action.isBusy} disabled={isIncomplete}>
             {submitLabel}
           </Button>

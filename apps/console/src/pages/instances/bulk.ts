@@ -5,6 +5,8 @@ import { countOf, messageOf } from '../../text/format.js';
 
 /** A browser has six connections to a server, and the page needs some of them. */
 const AT_ONCE = 4;
+/** After this time the next instance gets its turn, so that guests that ignore a shutdown hold up no others. */
+const TURN_MS = 10_000;
 const NAMED_MAX = 10;
 
 /**
@@ -19,22 +21,26 @@ export async function forEachInstance<T extends InstanceName>(
   const waiting = instances.values();
   const failures: string[] = [];
   let done = 0;
+  const begun: Promise<void>[] = [];
   const worker = async (): Promise<void> => {
     for (const instance of waiting) {
-      await work(instance).catch((error: unknown) => failures.push(`${instance.name}: ${messageOf(error)}`));
-      onProgress?.(`${++done} of ${instances.length}`);
+      const ended = work(instance)
+        .catch((error: unknown) => failures.push(`${instance.name}: ${messageOf(error)}`))
+        .then(() => onProgress?.(`${++done} of ${instances.length}`));
+      begun.push(ended);
+      await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, TURN_MS))]);
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(begun);
   if (failures.length === 0) return;
   const head = instances.length === 1 ? [] : [`${failures.length} of ${countOf(instances.length, 'instance')} failed.`];
   throw new Error([...head, ...failures.slice(0, NAMED_MAX), ...(failures.length > NAMED_MAX ? ['…'] : [])].join('\n'));
 }
 
-/** `a, b and 3 more`. */
-export function namesOf(instances: readonly InstanceName[]): string {
-  const hasProjects = new Set(instances.map(({ project }) => project)).size > 1;
-  const names = instances.slice(0, NAMED_MAX).map(({ name, project }) => (hasProjects ? `${project}/${name}` : name));
+/** `a, b in project shop and 3 more`. @param current The project that needs no mention. */
+export function namesOf(instances: readonly InstanceName[], current: string): string {
+  const names = instances.slice(0, NAMED_MAX).map(({ name, project }) => (project === current ? name : `${name} in project ${project}`));
   return `${names.join(', ')}${instances.length > NAMED_MAX ? ` and ${instances.length - NAMED_MAX} more` : ''}`;
 }
 

@@ -4,9 +4,10 @@ import { countOf } from '../../text/format.js';
 import { ConfirmDialog } from '../../ui/dialog.js';
 import { commandsFor, forEachInstance, namesOf } from './bulk.js';
 import { deleteInstance, type InstanceHead, instanceUrl, POWER, power, type PowerAction } from './power.js';
+import { useSession } from '../../api/session.js';
 
-const titleOf = (verb: string, instances: readonly InstanceHead[]): string =>
-  `${verb} ${instances.length === 1 ? namesOf(instances) : countOf(instances.length, 'instance')}`;
+const titleOf = (verb: string, instances: readonly InstanceHead[], project: string): string =>
+  `${verb} ${instances.length === 1 ? namesOf(instances, project) : countOf(instances.length, 'instance')}`;
 
 /** A forced stop loses unsaved data, and every stop deletes an ephemeral instance. */
 export const needsConfirmation = (action: PowerAction, instances: readonly InstanceHead[]): boolean =>
@@ -19,14 +20,15 @@ export function ConfirmStop({
   readonly action: PowerAction;
   readonly instances: readonly InstanceHead[];
 }): ReactNode {
+  const { project } = useSession();
   const ephemeral = instances.filter((instance) => instance.ephemeral);
   return (
     <ConfirmDialog
-      title={titleOf(action.label, instances)}
+      title={titleOf(action.label, instances, project)}
       submitLabel={action.label}
       loses={[
-        action === POWER.kill && `data that ${namesOf(instances)} has not yet written to disk, as in a power cut`,
-        ephemeral.length > 0 && `${namesOf(ephemeral)} with all files: an ephemeral instance is deleted when it stops`,
+        action === POWER.kill && `data that ${namesOf(instances, project)} has not yet written to disk, as in a power cut`,
+        ephemeral.length > 0 && `${namesOf(ephemeral, project)} with all files: an ephemeral instance is deleted when it stops`,
       ]}
       command={commandsFor(action.words, instances)}
       onSubmit={(onProgress) => forEachInstance(instances, (instance) => power(instance, action), onProgress)}
@@ -41,6 +43,7 @@ export function ConfirmDelete({
   readonly instances: readonly InstanceHead[];
   readonly onDeleted?: () => void;
 }): ReactNode {
+  const { project } = useSession();
   const only = instances.length === 1 ? instances[0] : undefined;
   const snapshots = useApi<string[]>(only && instanceUrl(only, '/snapshots'), { refresh: 'actions' }).data;
   const backups = useApi<string[]>(only && instanceUrl(only, '/backups'), { refresh: 'actions' }).data;
@@ -48,11 +51,13 @@ export function ConfirmDelete({
   const isCounted = snapshots !== undefined && backups !== undefined;
   return (
     <ConfirmDialog
-      title={titleOf('Delete', instances)}
+      title={titleOf('Delete', instances, project)}
       submitLabel="Delete"
       typed={only?.name ?? 'delete'}
       loses={[
-        only ? `${only.name} with all files on its root disk` : `${namesOf(instances)}, with all files on their root disks`,
+        only
+          ? `${namesOf(instances, project)} with all files on its root disk`
+          : `${namesOf(instances, project)}, with all files on their root disks`,
         !isCounted && `${only ? 'its' : 'their'} snapshots and the backups that are stored on the server`,
         isCounted && snapshots.length > 0 && `its ${countOf(snapshots.length, 'snapshot')}`,
         isCounted && backups.length > 0 && `its ${countOf(backups.length, 'backup')} on the server`,

@@ -3,6 +3,9 @@ import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import type { InstanceName } from '../../api/instance-summaries.js';
 import { request } from '../../api/requests.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { client } from '../../api/client.js';
 
 /** What the actions need to know of an instance. */
 export interface InstanceHead extends InstanceName {
@@ -28,8 +31,8 @@ export interface PowerAction {
   readonly words: readonly string[];
 }
 
-/** As long as the command line waits for a clean shutdown: without limit. Force stop ends the wait. */
-const CLEANLY = { timeout: -1 };
+/** Seconds until a guest that ignores the request is reported. Force stop ends the wait earlier. */
+const CLEANLY = { timeout: 300 };
 
 export const POWER = {
   start: { label: 'Start', icon: Play, appliesTo: ({ status }) => status === 'Stopped', body: { action: 'start' }, words: ['start'] },
@@ -49,7 +52,10 @@ export const POWER = {
 export const power = (instance: InstanceName, { body }: PowerAction): Promise<unknown> =>
   request('PUT', instanceUrl(instance, '/state'), body);
 
-export async function deleteInstance(instance: InstanceHead): Promise<void> {
+export async function deleteInstance(name: InstanceName): Promise<void> {
+  const { value: instance } = await client.get<Instance>(instanceUrl(name));
+  // The server would refuse only after the forced stop.
+  if (isTrue(instance.expanded_config?.['security.protection.delete'])) throw new Error('It is protected by security.protection.delete');
   const isStopped = instance.status === 'Stopped';
   if (!isStopped) await power(instance, POWER.kill);
   // The server deletes an ephemeral instance when it stops.

@@ -17,7 +17,7 @@ import { Card, Page } from '../../../ui/page.js';
 import { Facts } from '../../../ui/values.js';
 import { instancePage, POWER, power } from '../power.js';
 import { createInstance } from './create-instance.js';
-import { commandsOf, type Draft, EMPTY_DRAFT, nicOf, poolOf, requestOf, rootOf, sizeOf } from './draft.js';
+import { commandsOf, type Draft, EMPTY_DRAFT, nicOf, overriddenBy, poolOf, requestOf, rootOf, sizeOf } from './draft.js';
 import { ImagePicker } from './image-picker.js';
 import { IsoPicker } from './iso-picker.js';
 import { PlacementReasons, planPlacement, usePlacement } from './placement.js';
@@ -81,6 +81,7 @@ export function CreatePage(): ReactNode {
   };
   const source = draft.image?.title ?? draft.file?.name ?? draft.iso?.name;
   const nic = nicOf(inherited.devices)?.[1];
+  const overridden = overriddenBy(draft, inherited);
   const isVm = draft.origin !== 'container';
 
   return (
@@ -112,6 +113,7 @@ export function CreatePage(): ReactNode {
               }}
             />
             {isScheduled && <PlacementReasons plan={plan} />}
+            {overridden.length > 0 && <Notice tone="warning">It will not get these from its profiles: {overridden.join(', ')}.</Notice>}
             <Checkbox label="Start it" value={draft.start} onChange={(start) => onChange({ start })} />
             <Problem error={create.error} />
             <Button type="submit" tone="primary" isBusy={create.isBusy} disabled={source === undefined}>

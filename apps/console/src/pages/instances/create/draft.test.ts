@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { checkDraft, commandsOf, type Draft, EMPTY_DRAFT, requestOf, sizeOf } from './draft.js';
+import { checkDraft, commandsOf, type Draft, EMPTY_DRAFT, overriddenBy, requestOf, sizeOf } from './draft.js';
 
 const INHERITED = { disk: { type: 'disk', path: '/', pool: 'fast' }, lan: { type: 'nic', name: 'eth7', network: 'br0' } };
 
@@ -16,6 +16,15 @@ test("a size and a network override the profile's devices instead of adding new 
     disk: { type: 'disk', path: '/', pool: 'fast', size: '20GiB' },
     lan: { type: 'nic', name: 'eth7', network: 'br1' },
   });
+});
+
+test('what the form takes from the profiles is named, and their own network takes nothing', () => {
+  const inherited = { config: { 'cloud-init.vendor-data': 'x' }, devices: { lan: { ...INHERITED.lan, 'security.acls': 'web' } } };
+  expect(overriddenBy({ ...EMPTY_DRAFT, network: 'br1', sshKey: 'k' }, inherited)).toEqual([
+    'security.acls of lan',
+    'cloud-init.vendor-data',
+  ]);
+  expect(requestOf({ ...EMPTY_DRAFT, network: 'br0' }, inherited.devices).devices).toEqual({});
 });
 
 test('SSH keys stay text in the cloud-init document, and a private key is refused', () => {

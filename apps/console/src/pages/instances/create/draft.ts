@@ -83,11 +83,12 @@ export const poolOf = (draft: Draft, inherited: DevicesMap): string => draft.poo
 function devicesOf(draft: Draft, inherited: DevicesMap): DevicesMap {
   const [rootName, root] = rootOf(inherited) ?? ['root', { type: 'disk', path: '/' }];
   const ownRoot = withoutEmpty({ pool: draft.pool, size: sizeOf(draft.diskSize) });
-  const [nicName, nic] = nicOf(inherited) ?? ['eth0', { name: 'eth0' }];
+  const [nicName, nic] = nicOf(inherited) ?? ['eth0', { name: 'eth0' } as ConfigMap];
   const iso = draft.file ? { pool: poolOf(draft, inherited), name: isoNameOf(draft.file.name) } : draft.iso;
   return {
     ...(Object.keys(ownRoot).length > 0 && { [rootName]: { ...root, ...ownRoot } }),
-    ...(draft.network !== '' && { [nicName]: withoutEmpty({ type: 'nic', name: nic['name'], network: draft.network }) }),
+    ...(draft.network !== '' &&
+      draft.network !== nic['network'] && { [nicName]: withoutEmpty({ type: 'nic', name: nic['name'], network: draft.network }) }),
     ...(draft.origin === 'iso' && iso && { installer: { type: 'disk', pool: iso.pool, source: iso.name, 'boot.priority': '10' } }),
   };
 }
@@ -105,6 +106,18 @@ function configOf({ origin, cpus, memory, sshKey, userData }: Draft): ConfigMap 
     // Vendor data, so that the user's own document stays as it was typed. JSON is YAML.
     'cloud-init.vendor-data': keys.length > 0 ? `#cloud-config\nssh_authorized_keys: ${JSON.stringify(keys)}\n` : '',
   });
+}
+
+/** What the instance will not get from its profiles because of the form, such as `security.acls of eth0`. */
+export function overriddenBy(draft: Draft, inherited: { readonly config: ConfigMap; readonly devices: DevicesMap }): string[] {
+  const [name = '', nic = {}] = nicOf(inherited.devices) ?? [];
+  const isReplaced = Object.hasOwn(devicesOf(draft, inherited.devices), name);
+  const options = isReplaced ? Object.keys(nic).filter((option) => !['type', 'name', 'network', 'nictype', 'parent'].includes(option)) : [];
+  const keys = Object.keys(configOf(draft)).filter((key) => key.startsWith('cloud-init.'));
+  return [
+    ...options.map((option) => `${option} of ${name}`),
+    ...keys.flatMap((key) => [key, key.replace('cloud-init.', 'user.')]).filter((key) => inherited.config[key]),
+  ];
 }
 
 /** @throws Error for what must not be sent */

@@ -69,6 +69,7 @@ export function EditFile({ instance, path, text: first }: At & { readonly text: 
       isWide
       submitLabel="Save"
       isIncomplete={text === original}
+      hasUnsavedText={text !== original}
       command={commandOf({ instance, path }, 'edit')}
       onSubmit={save}
     >

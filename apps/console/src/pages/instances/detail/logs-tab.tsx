@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query';
 import { Download, RotateCw, ScrollText } from 'lucide-react';
-import type { ReactNode } from 'react';
+import { type ReactNode, useEffect, useMemo, useRef } from 'react';
 import { path } from '@incus/client/calls.js';
 import { client, download } from '../../../api/client.js';
 import { useSearchParameter } from '../../../api/location.js';
@@ -49,23 +49,25 @@ export function LogsTab({ instance, may }: TabProps): ReactNode {
           {({ bytes, isCut }) => (
             <>
               {isCut && <Notice>This is the first MiB. Download the log for the rest.</Notice>}
-              {bytes.length === 0 ? (
-                <Empty icon={ScrollText} title="This log is empty" />
-              ) : (
-                <pre
-                  className="log"
-                  tabIndex={0}
-                  role="group"
-                  aria-label={name}
-                  ref={(element) => element?.scrollTo(0, element.scrollHeight)}
-                >
-                  {plainText(bytes)}
-                </pre>
-              )}
+              {bytes.length === 0 ? <Empty icon={ScrollText} title="This log is empty" /> : <Log name={name} bytes={bytes} />}
             </>
           )}
         </Loaded>
       )}
     </Card>
+  );
+}
+
+/** Starts at its end, where the newest lines are. */
+function Log({ name, bytes }: { readonly name: string; readonly bytes: Uint8Array }): ReactNode {
+  const element = useRef<HTMLPreElement>(null);
+  const text = useMemo(() => plainText(bytes), [bytes]);
+  useEffect(() => {
+    element.current?.scrollTo(0, element.current.scrollHeight);
+  }, [text]);
+  return (
+    <pre ref={element} className="log" tabIndex={0} role="group" aria-label={name}>
+      {text}
+    </pre>
   );
 }

@@ -77,18 +77,6 @@ function entriesFor(snapshot: InstanceSnapshot, { instance, may }: TabProps): (M
   const url = instanceUrl(instance, path`/snapshots/${name}`);
   const command = (verb: string, ...rest: (string | false)[]): string =>
     incus('snapshot', verb, instance.name, name, rest, projectFlag(instance.project));
-  const restore = (
-    <ConfirmDialog
-      title={`Restore ${instance.name} to ${name}`}
-      submitLabel="Restore"
-      loses={[
-        `all changes to its files and configuration since ${formatTime(snapshot.created_at)}`,
-        isRunning(instance) && 'its running processes: the instance restarts',
-      ]}
-      command={command('restore', snapshot.stateful && '--stateful')}
-      onSubmit={(onProgress) => request('PUT', instanceUrl(instance), { restore: name, stateful: snapshot.stateful }, { onProgress })}
-    />
-  );
   const rename = (
     <RenameDialog
       name={name}
@@ -107,7 +95,11 @@ function entriesFor(snapshot: InstanceSnapshot, { instance, may }: TabProps): (M
   );
   const canManage = may('instance', 'can_manage_snapshots');
   return [
-    may('instance', 'can_edit') && { label: 'Restore', icon: History, onAction: () => openDialog(restore) },
+    may('instance', 'can_edit') && {
+      label: 'Restore',
+      icon: History,
+      onAction: () => openDialog(<RestoreSnapshot instance={instance} snapshot={snapshot} />),
+    },
     may('project', 'can_create_instances') && {
       label: 'Copy to a new instance',
       icon: Copy,
@@ -121,6 +113,26 @@ function entriesFor(snapshot: InstanceSnapshot, { instance, may }: TabProps): (M
     canManage && { label: 'Rename', icon: Pencil, onAction: () => openDialog(rename) },
     canManage && { label: 'Delete', icon: Trash2, isDanger: true, onAction: () => openDialog(remove) },
   ];
+}
+
+function RestoreSnapshot({ instance, snapshot }: { readonly instance: Instance; readonly snapshot: InstanceSnapshot }): ReactNode {
+  const [stateful, setStateful] = useState(false);
+  return (
+    <ConfirmDialog
+      title={`Restore ${instance.name} to ${snapshot.name}`}
+      submitLabel="Restore"
+      loses={[
+        `all changes to its files and configuration since ${formatTime(snapshot.created_at)}`,
+        isRunning(instance) && 'its running processes: the instance restarts',
+      ]}
+      command={incus('snapshot', 'restore', instance.name, snapshot.name, stateful && '--stateful', projectFlag(instance.project))}
+      onSubmit={(onProgress) => request('PUT', instanceUrl(instance), { restore: snapshot.name, stateful }, { onProgress })}
+    >
+      {snapshot.stateful && (
+        <Checkbox label="Restore the memory too" hint="The VM then runs on from that moment." value={stateful} onChange={setStateful} />
+      )}
+    </ConfirmDialog>
+  );
 }
 
 function CreateSnapshot({ instance }: { readonly instance: Instance }): ReactNode {

@@ -9,11 +9,10 @@ import { type Progress, request } from '../../../api/requests.js';
 import { useMembers, useSession } from '../../../api/session.js';
 import { flag, incus, projectFlag } from '../../../text/commands.js';
 import { entityOf } from '../../../text/entities.js';
-import { messageOf } from '../../../text/format.js';
 import { FormDialog } from '../../../ui/dialog.js';
 import { Checkbox, Select, TextField } from '../../../ui/fields.js';
 import { Notice } from '../../../ui/notice.js';
-import { instancePage, instanceUrl, POWER, power } from '../power.js';
+import { instancePage, instanceUrl } from '../power.js';
 
 interface Props {
   readonly instance: Instance;
@@ -22,9 +21,7 @@ interface Props {
 
 const sourceOf = ({ instance, snapshot }: Props): string => (snapshot === undefined ? instance.name : `${instance.name}/${snapshot}`);
 
-export function MoveInstance({ instance: opened }: Props): ReactNode {
-  // After a failed attempt the instance may be stopped.
-  const instance = useApi<Instance>(instanceUrl(opened)).data ?? opened;
+export function MoveInstance({ instance }: Props): ReactNode {
   const { name, project, location } = instance;
   const { projects } = useSession();
   const navigate = useNavigate();
@@ -36,37 +33,32 @@ export function MoveInstance({ instance: opened }: Props): ReactNode {
   ];
   const runs = instance.status !== 'Stopped';
   const live = runs && instance.type === 'virtual-machine' && isTrue(instance.expanded_config?.['migration.stateful']) && to.project === '';
-  const stops = runs && !live;
-  const moved = { project: to.project || project, name };
+  // The server stops and starts an instance itself only for a move to another member.
+  const restarts = runs && !live && to.member !== '' && to.project === '' && !instance.ephemeral;
+  const isChosen = Object.values(to).some((value) => value !== '');
+  const mustStop = runs && !live && !restarts && isChosen;
 
   const move = async (onProgress: Progress): Promise<void> => {
-    if (stops) {
-      onProgress('Stopping');
-      await power(instance, POWER.stop);
-    }
     const body = { name, migration: true, live, pool: to.pool, project: to.project };
-    try {
-      await request('POST', instanceUrl(instance, '', { target: to.member || undefined }), body, { onProgress });
-    } catch (error) {
-      // A refused move must not leave it stopped.
-      if (stops) await start(instance);
-      throw error;
-    }
-    if (stops) await start(moved);
+    await request('POST', instanceUrl(instance, '', { target: to.member || undefined }), body, { onProgress });
     notify(`Moved ${name}`);
-    if (to.project !== '') navigate(instancePage(moved));
+    if (to.project !== '') navigate(instancePage({ project: to.project, name }));
   };
   const stays = (current: string | undefined) => ({ value: '', label: `${current ?? ''} (stays)` });
   return (
     <FormDialog
       title={`Move ${name}`}
-      submitLabel={stops ? 'Stop, move and start' : 'Move'}
-      isIncomplete={Object.values(to).every((value) => value === '') || (stops && instance.ephemeral)}
-      command={[
-        ...(stops ? [incus('stop', name, projectFlag(project))] : []),
-        incus('move', name, flag('target', to.member), flag('storage', to.pool), flag('target-project', to.project), projectFlag(project)),
-        ...(stops ? [incus('start', name, projectFlag(moved.project))] : []),
-      ]}
+      submitLabel={restarts ? 'Stop, move and start' : 'Move'}
+      isIncomplete={!isChosen || mustStop}
+      command={incus(
+        'move',
+        name,
+        flag('target', to.member),
+        flag('storage', to.pool),
+        flag('target-project', to.project),
+        restarts && '--stateless',
+        projectFlag(project),
+      )}
       onSubmit={move}
     >
       {members.length > 0 && (
@@ -97,19 +89,14 @@ export function MoveInstance({ instance: opened }: Props): ReactNode {
         options={[stays(project), ...projects.filter((other) => other !== project)]}
       />
       {live && <Notice>The VM keeps running during the move (live migration).</Notice>}
-      {stops && (
+      {restarts && <Notice tone="warning">It is shut down for the move, and started again afterwards.</Notice>}
+      {mustStop && (
         <Notice tone="warning">
-          {instance.ephemeral
-            ? 'It would have to stop, and that deletes an ephemeral instance.'
-            : 'It is shut down for the move, and started again afterwards.'}
+          {instance.ephemeral ? 'It would have to stop, and that deletes an ephemeral instance.' : 'Stop the instance first.'}
         </Notice>
       )}
     </FormDialog>
   );
-}
-
-async function start(instance: Pick<Instance, 'project' | 'name'>): Promise<void> {
-  await power(instance, POWER.start).catch((error) => notify(`${instance.name} did not start again: ${messageOf(error)}`, 'warning'));
 }
 
 export function CopyInstance(props: Props): ReactNode {
@@ -120,8 +107,9 @@ export function CopyInstance(props: Props): ReactNode {
   const [hasSnapshots, setHasSnapshots] = useState(false);
   const name = typed.trim();
   const copy = async (onProgress: Progress): Promise<void> => {
+    const own = snapshot === undefined && { description: instance.description, ephemeral: instance.ephemeral };
     const source = { type: 'copy', source: sourceOf(props), instance_only: !hasSnapshots };
-    await request('POST', appendQuery('/1.0/instances', { project }), { name, type: instance.type, source }, { onProgress });
+    await request('POST', appendQuery('/1.0/instances', { project }), { name, type: instance.type, source, ...own }, { onProgress });
     navigate(instancePage({ project, name }));
   };
   return (
