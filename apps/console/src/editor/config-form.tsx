@@ -22,6 +22,7 @@ interface ConfigFormProps {
 
 /** Keys that the server writes. The YAML view has them. */
 const INTERNAL = /^(volatile|image)\./;
+const MARKDOWN_LINK = /\[([^\]]+)\]\([^)]+\)/g;
 const LONG_TEXT = /^(raw\.|cloud-init\.)|scriptlet$|(user|vendor)-data$|network-config$|(_|\.)(cert|certificate|ca)$/;
 
 /** A form for a map of configuration keys, made from the server's own description of them. */
@@ -131,7 +132,10 @@ function KeyRow({ name, about, value, inherited, onChange }: KeyRowProps): React
           {about?.liveupdate === 'no' && <Badge>at next start</Badge>}
         </div>
         <p id={`${id}-about`} className="hint">
-          {about?.shortdesc.split('`').map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part))}
+          {about?.shortdesc
+            .replace(MARKDOWN_LINK, '$1')
+            .split('`')
+            .map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part))}
         </p>
       </div>
       <div className="config-control">

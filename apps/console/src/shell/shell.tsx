@@ -84,7 +84,7 @@ export function Shell(): ReactNode {
 
 function SideBar({ pathname }: { readonly pathname: string }): ReactNode {
   const { environment } = useSession().server;
-  const section = pathname === '/create-instance' ? '/instances' : `/${pathname.split('/')[1] ?? ''}`;
+  const section = { '/create-instance': '/instances', '/upgrade': '/cluster' }[pathname] ?? `/${pathname.split('/')[1] ?? ''}`;
   return (
     <nav className="side-bar" aria-label="Main">
       {useNavigation().map(([title, pages]) => (

@@ -91,21 +91,28 @@ export function AuditPage(): ReactNode {
                             {userOf(entry.protocol, entry.user)}
                           </Link>
                         )}
-                        <div className="hint">{[entry.protocol, entry.address.replace(/^@$/, '')].filter(Boolean).join(' · ')}</div>
+                        <div className="hint audit-source">
+                          {[entry.protocol, entry.address.replace(/^@$/, '')].filter(Boolean).join(' · ')}
+                        </div>
                       </>
                     ),
                   },
                   {
                     title: 'Request',
-                    cell: ({ entry: { method, path, objects } }) => (
+                    cell: ({ entry: { at, method, path, objects } }) => (
                       <>
                         {MEANINGS[method] ?? <code>{`${method} ${path}`}</code>}
                         <div className="detail-line">{objects.join(', ')}</div>
+                        <div className="hint audit-time">{formatTime(at)}</div>
                       </>
                     ),
                   },
                   { title: 'Project', isMinor: true, cell: ({ entry }) => entry.project || <None /> },
-                  isClustered && { title: 'Member', isMinor: true, cell: ({ entry }) => entry.member },
+                  isClustered && {
+                    title: 'Member',
+                    isMinor: true,
+                    cell: ({ entry }) => (entry.member === 'none' ? <None /> : entry.member),
+                  },
                   { title: 'Result', cell: ({ entry }) => <Result entry={entry} /> },
                 ]}
               />

@@ -1,9 +1,7 @@
-import { useQuery } from '@tanstack/react-query';
 import { History } from 'lucide-react';
 import { type ReactNode, useEffect } from 'react';
 import type { EndedOperation, Operation } from '@incus/api/server/operation.js';
-import { appendQuery, path } from '@incus/client/calls.js';
-import { client } from '../../api/client.js';
+import { path } from '@incus/client/calls.js';
 import { useSearchParameter } from '../../api/location.js';
 import { request } from '../../api/requests.js';
 import { useMay, useSession } from '../../api/session.js';
@@ -12,12 +10,12 @@ import { formatDuration } from '../../text/format.js';
 import { Button } from '../../ui/button.js';
 import { ConfirmDialog, openDialog } from '../../ui/dialog.js';
 import { Checkbox, Segments } from '../../ui/fields.js';
-import { Empty, Loaded } from '../../ui/notice.js';
+import { Empty, Loaded, Notice } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
 import { type Column, Table } from '../../ui/table.js';
 import { useSettled } from '../../ui/use-settled.js';
 import { None, Status, Time } from '../../ui/values.js';
-import { progressDetailOf, Resources, runningOf, scopeOf, useOperations, userOf } from './operations.js';
+import { progressDetailOf, Resources, runningOf, scopeOf, useHistory, useOperations, userOf } from './operations.js';
 import { PAGE_SIZE, Pager } from './pager.js';
 
 const RESULTS = [
@@ -36,7 +34,7 @@ export function OperationsPage(): ReactNode {
   const member: Column<Operation> | false = server.environment.server_clustered && {
     title: 'Member',
     isMinor: true,
-    cell: ({ location }) => location,
+    cell: ({ location }) => (location === 'none' ? <None /> : location),
   };
   const mayCancel = (operation: Operation): boolean =>
     operation.may_cancel && (may('project', 'can_create_instances') || (operation.class === 'websocket' && may('instance', 'can_exec')));
@@ -119,19 +117,8 @@ interface EndedProps {
 function Ended({ project, member, news }: EndedProps): ReactNode {
   const [status, setStatus] = useSearchParameter('status');
   const [before, setBefore] = useSearchParameter('before');
-  const url = appendQuery('/1.0/x-operations', {
-    ...scopeOf(project),
-    limit: PAGE_SIZE,
-    status: status || undefined,
-    before: before || undefined,
-  });
-  // Every member searches its files for this, so it is not asked again at every event.
-  const query = useQuery({
-    queryKey: ['ended-operations', url],
-    queryFn: async ({ signal }) => (await client.getEvenIfStale<EndedOperation[]>(url, { signal })).value,
-    refetchInterval: before === '' && 15_000,
-    meta: { refresh: 'actions' },
-  });
+  const wanted = { ...scopeOf(project), limit: PAGE_SIZE, status: status || undefined, before: before || undefined };
+  const query = useHistory(wanted, before === '' && 15_000);
   const [settled, { refetch }] = [useSettled(news, 500), query];
   useEffect(() => void (settled !== '' && refetch({ cancelRefetch: false })), [settled, refetch]);
   const filter = (value: string): void => {
@@ -141,8 +128,9 @@ function Ended({ project, member, news }: EndedProps): ReactNode {
   return (
     <Card title="Ended" isFlush actions={<Segments label="Result" options={RESULTS} value={status} onChange={filter} />}>
       <Loaded query={query}>
-        {(rows) => (
+        {({ rows, gaps }) => (
           <>
+            {gaps.length > 0 && <Notice tone="warning">{gaps.join('. ')}</Notice>}
             <Table<EndedOperation>
               label="Ended operations"
               rows={rows}

@@ -1,8 +1,10 @@
-import type { UseQueryResult } from '@tanstack/react-query';
+import { useQuery, type UseQueryResult } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
-import type { Operation } from '@incus/api/server/operation.js';
+import type { EndedOperation, Operation } from '@incus/api/server/operation.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import { appendQuery, type Query } from '@incus/client/calls.js';
+import { FetchClient } from '@incus/client/fetch-client.js';
+import { loginHeaders } from '../../api/client.js';
 import { useApi } from '../../api/queries.js';
 import { progressOf } from '../../api/requests.js';
 import { entityOf } from '../../text/entities.js';
@@ -16,6 +18,27 @@ export const scopeOf = (project: string | undefined): Query => (project === unde
 
 export const useOperations = (project: string | undefined): UseQueryResult<OperationGroups> =>
   useApi(appendQuery('/1.0/operations', { recursion: 1, ...scopeOf(project) }), { allowsStale: true });
+
+export interface History {
+  readonly rows: readonly EndedOperation[];
+  /** The server's warnings about members that did not answer. As notifications they would return at every poll. */
+  readonly gaps: readonly string[];
+}
+
+/** Every member searches its files for this, so it is not asked again at every event. */
+export function useHistory(query: Query, everyMs: number | false): UseQueryResult<History> {
+  const url = appendQuery('/1.0/x-operations', query);
+  return useQuery({
+    queryKey: ['ended-operations', url],
+    queryFn: async ({ signal }) => {
+      const gaps: string[] = [];
+      const client = new FetchClient({ headers: loginHeaders, onWarning: (text) => gaps.push(text) });
+      return { rows: (await client.getEvenIfStale<EndedOperation[]>(url, { signal })).value, gaps };
+    },
+    refetchInterval: everyMs,
+    meta: { refresh: 'actions' },
+  });
+}
 
 /** The newest first. Tokens are operations too, but no work. */
 export const runningOf = (groups: OperationGroups): Operation[] =>
@@ -37,6 +60,7 @@ export function Resources({ operation, project }: { readonly operation: Operatio
   const urls = [...new Set(Object.values(operation.resources ?? {}).flat())];
   // Incus lists a container under two URLs.
   const known = urls.filter((url) => entityOf(url).page !== undefined);
+  if (known.length === 0) return null;
   return (
     <span className="chips">
       {known.slice(0, SHOWN_MAX).map((url) => (

@@ -7,7 +7,7 @@ import { useMay } from '../../api/session.js';
 import { type Host, isSilent, locationOf, memberUrl, targetOf } from './hosts.js';
 
 export interface Load {
-  /** Busy CPUs in the last hour, oldest first. */
+  /** Busy CPUs in the last hour at most, oldest first. */
   readonly history: readonly (number | null)[];
   /** Both are undefined until the first measurement. */
   readonly cpu: number | undefined;
@@ -58,9 +58,12 @@ export const usePoolStates = (hosts: readonly Host[]): OfEach<ClusterMemberState
   );
 
 function loadOf({ series, totals }: UsageHistory): Load {
-  const size = Math.ceil(series.cpu.length / HISTORY_POINTS);
-  const history = Array.from({ length: HISTORY_POINTS }, (_value, point) => {
-    const measured = series.cpu.slice(point * size, (point + 1) * size).filter((value) => value !== null);
+  // On a new server the line fills its width with what there is.
+  const isMeasured = (value: number | null): boolean => value !== null;
+  const cpu = series.cpu.slice(series.cpu.findIndex(isMeasured), series.cpu.findLastIndex(isMeasured) + 1);
+  const size = Math.ceil(cpu.length / HISTORY_POINTS) || 1;
+  const history = Array.from({ length: Math.ceil(cpu.length / size) }, (_value, point) => {
+    const measured = cpu.slice(point * size, (point + 1) * size).filter((value) => value !== null);
     return measured.length === 0 ? null : measured.reduce((sum, value) => sum + value) / measured.length;
   });
   const latest = (values: readonly (number | null)[]): number | undefined => values.findLast((value) => value !== null);

@@ -4,7 +4,7 @@ import type { ProjectState } from '@incus/api/projects/project.js';
 import { path } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { useSession } from '../../api/session.js';
-import { countOf, formatBytes } from '../../text/format.js';
+import { formatBytes } from '../../text/format.js';
 import { Loaded } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
 import { Meter } from '../../ui/values.js';
@@ -15,7 +15,7 @@ const formatCpus = (cpus: number): string => String(Number(cpus.toFixed(1)));
 
 export function Capacity({ hosts, loads }: { readonly hosts: readonly Host[]; readonly loads: OfEach<Load> }): ReactNode {
   const servers = hosts.filter(({ roles }) => !roles.includes(WITNESS_ROLE));
-  const measured = servers.flatMap(({ server_name }) => loads.get(server_name) ?? []).filter(({ memory }) => memory !== undefined);
+  const measured = servers.flatMap(({ server_name }) => loads.get(server_name) ?? []).filter(({ cpu }) => cpu !== undefined);
   const sum = (of: (load: Load) => number | undefined): number => measured.reduce((total, load) => total + (of(load) ?? 0), 0);
   // A sum would count shared storage several times, and hide the member that runs full.
   const fullest = new Map<string, { used: number; total: number }>();
@@ -25,8 +25,10 @@ export function Capacity({ hosts, loads }: { readonly hosts: readonly Host[]; re
       if (known === undefined || here.used * known.total > known.used * here.total) fullest.set(name, here);
     }
   const notes = [
-    measured.length === 0 && 'CPU and memory are not measured yet.',
-    measured.length > 0 && measured.length < servers.length && `Without ${countOf(servers.length - measured.length, 'member')}.`,
+    measured.length === 0 && 'CPU and memory appear after the first measurement.',
+    measured.length > 0 &&
+      measured.length < servers.length &&
+      `CPU and memory are those of ${measured.length} of ${servers.length} members.`,
     servers.length > 1 && fullest.size > 0 && 'Pools are shown for their fullest member.',
   ].filter(Boolean);
   return (

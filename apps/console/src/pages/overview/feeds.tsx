@@ -1,11 +1,8 @@
-import { useQuery } from '@tanstack/react-query';
 import { Check, CircleAlert, LoaderCircle, Minus } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
 import type { EndedOperation } from '@incus/api/server/operation.js';
-import { appendQuery } from '@incus/client/calls.js';
 import { useCell } from '../../api/cell.js';
-import { client } from '../../api/client.js';
 import { type LifecycleEvent, recentEvents } from '../../api/live.js';
 import { entityOf } from '../../text/entities.js';
 import { sentenceOf } from '../../text/format.js';
@@ -13,7 +10,7 @@ import { EntityLink, Link } from '../../ui/link.js';
 import { Loaded } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
 import { Time } from '../../ui/values.js';
-import { progressDetailOf, Resources, runningOf, scopeOf, useOperations, userOf } from '../activity/operations.js';
+import { progressDetailOf, Resources, runningOf, scopeOf, useHistory, useOperations, userOf } from '../activity/operations.js';
 
 const EVENTS_MAX = 7;
 const OPERATIONS_MAX = 5;
@@ -65,9 +62,10 @@ interface Entry {
 function ofEvent({ timestamp, metadata: { action, source, requestor } }: LifecycleEvent): Entry {
   const { name, page } = entityOf(source);
   const object = page !== undefined && (/-(deleted|removed)$/.test(action) ? <strong>{name}</strong> : <EntityLink url={source} />);
+  const words = action.replace(/^auth-/, '').split('-');
   const what = (
     <>
-      {sentenceOf(action.replace(/^auth-/, ''))} {object}
+      {sentenceOf(words.slice(0, -1).join(' '))} {object} {words.at(-1)}
     </>
   );
   return { at: timestamp, what, by: requestor, result: 'Success' };
@@ -90,17 +88,13 @@ const ICONS = { Success: Check, Failure: CircleAlert, Cancelled: Minus };
 /** The events since the page was opened. Ended operations stand for the time before, and for failures, which cause no event. */
 export function RecentEvents({ project }: Scoped): ReactNode {
   const events = useCell(recentEvents).filter((event) => project === undefined || (event.project || 'default') === project);
-  const url = appendQuery('/1.0/x-operations', { ...scopeOf(project), limit: EVENTS_MAX });
-  // Every member searches its files for this, so it is not asked again at every event.
-  const ended = useQuery({
-    queryKey: ['ended-operations', url],
-    queryFn: async ({ signal }) => (await client.getEvenIfStale<EndedOperation[]>(url, { signal })).value,
-    refetchInterval: 30_000,
-  });
+  const ended = useHistory({ ...scopeOf(project), limit: EVENTS_MAX }, 30_000);
   const openedMs = Date.parse(events.at(-1)?.timestamp ?? '') || Infinity;
   const entries = [
     ...events.slice(0, EVENTS_MAX).map(ofEvent),
-    ...(ended.data ?? []).filter(({ status, updated_at }) => status !== 'Success' || Date.parse(updated_at) < openedMs).map(ofOperation),
+    ...(ended.data?.rows ?? [])
+      .filter(({ status, updated_at }) => status !== 'Success' || Date.parse(updated_at) < openedMs)
+      .map(ofOperation),
   ].toSorted((a, b) => Date.parse(b.at) - Date.parse(a.at));
   return (
     <Card title="Recent events" isFlush actions={<Link to={operationsPage(project)}>All operations</Link>}>
@@ -124,6 +118,7 @@ export function RecentEvents({ project }: Scoped): ReactNode {
           })}
         </ul>
       )}
+      {ended.data?.gaps[0] && <p className="table-more hint">The operations of members that do not answer are missing.</p>}
     </Card>
   );
 }

@@ -1,6 +1,7 @@
 import type { UseQueryResult } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
 import type { HealthReport } from '@incus/api/cluster/health.js';
+import { saysNoMajority } from '@incus/api/cluster/majority.js';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
@@ -47,7 +48,10 @@ export function InstanceFigures({ instances: { data, error }, isOfAll, isBrief }
   const spansProjects = useSession().projects.length > 1 && isOfAll === true;
   if (data === undefined)
     return (
-      <Figure label="Instances running" note={error?.message ?? 'Counting'}>
+      <Figure
+        label="Instances running"
+        note={error === null ? 'Counting' : saysNoMajority(error.message) ? 'Unknown without a quorum' : error.message}
+      >
         <None />
       </Figure>
     );

@@ -10,6 +10,7 @@ import { Button, ButtonLink } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
 import { ManualLink } from '../../ui/link.js';
 import { Card } from '../../ui/page.js';
+import { Badge } from '../../ui/values.js';
 import { type Host, isSilent } from '../cluster/hosts.js';
 
 const POLL_MS = 30_000;
@@ -53,16 +54,21 @@ export function Findings({ report: { findings, omitted_findings: omitted } }: { 
   );
 }
 
-function Finding({ finding: { severity, message, advice, commands, entity_url } }: { readonly finding: HealthFinding }): ReactNode {
+function Finding({ finding: { severity, member, message, advice, commands, entity_url } }: { readonly finding: HealthFinding }): ReactNode {
   const Icon = severity === 'critical' ? CircleAlert : TriangleAlert;
   const { kind, page } = entityOf(entity_url);
   return (
     <li className={severity === 'critical' ? 'finding bad' : 'finding warning'}>
       <Icon role="img" aria-label={severity} />
       <div className="grow">
-        <strong>{message}</strong>
+        <p>
+          {member !== '' && <Badge>{member}</Badge>} <strong>{message}</strong>
+        </p>
         <p className="muted">{advice}</p>
-        {commands.length > 0 && <CodeBlock text={commands.join('\n')} label="Copy the commands" />}
+        {/* Some are alternatives, or for different members, so each is copied by itself. */}
+        {commands.map((command) => (
+          <CodeBlock key={command} text={command} label="Copy the command" />
+        ))}
       </div>
       {page !== undefined && (
         <span className="minor">

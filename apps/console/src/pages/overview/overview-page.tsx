@@ -32,7 +32,7 @@ export function OverviewPage(): ReactNode {
   return useMay()('server', 'can_view_sensitive') ? <OfServer /> : <OfProject />;
 }
 
-/** Whether there is no pool, or the guide was left before an instance could be created. */
+/** Whether the default profile lacks a root disk: there is no pool yet, or the guide was left halfway. */
 function useNeedsSetup(instances: readonly InstanceSummary[] | undefined): boolean {
   const isAsked = useMay()('server', 'can_edit') && instances?.length === 0;
   const { data: profile } = useApi<Profile>(isAsked ? DEFAULT_PROFILE : undefined);
@@ -63,7 +63,7 @@ function OfServer(): ReactNode {
               </ButtonLink>
             }
           >
-            Instances need storage and a network. One short form sets up both.
+            One short form sets up storage and a network.
           </Empty>
         </Card>
       )}

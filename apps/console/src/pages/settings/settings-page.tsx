@@ -10,7 +10,7 @@ import { assignments, flag, incus } from '../../text/commands.js';
 import { CodeBlock } from '../../ui/command.js';
 import { Select } from '../../ui/fields.js';
 import { Notice } from '../../ui/notice.js';
-import { Card, Page } from '../../ui/page.js';
+import { Page } from '../../ui/page.js';
 import { lockingKeys } from './lockout.js';
 
 const FEATURED = ['core.https_address', 'core.login_expiry'];
@@ -65,13 +65,15 @@ function MemberChooser({ value, onChange }: { readonly value: string; readonly o
   const metadata = useConfigMetadata().data;
   const local = metadata ? keysOf(metadata, { entity: 'server' }).filter(({ scope }) => scope === 'local') : [];
   return (
-    <Card>
-      <div className="config-row">
-        <Select label="Member" options={[...new Set([...names, value])]} value={value} onChange={onChange} />
-        <p className="hint">
-          Each member has its own {local.map(({ name }) => name).join(', ') || 'addresses'}. All other keys hold for the whole cluster.
-        </p>
-      </div>
-    </Card>
+    <div className="member-chooser">
+      <Select label="Member" options={[...new Set([...names, value])]} value={value} onChange={onChange} />
+      <details className="hint">
+        <summary>It matters for a few keys, such as addresses. The others hold for the whole cluster.</summary>
+        {local
+          .map(({ name }) => name)
+          .toSorted()
+          .join(', ')}
+      </details>
+    </div>
   );
 }

@@ -49,7 +49,8 @@ export function CreatePage(): ReactNode {
   const [progress, setProgress] = useState('');
   const onChange = (change: Partial<Draft>): void => setDraft((current) => ({ ...current, ...change }));
   const profiles = useApi<Profile[]>(inProject('/1.0/profiles', { recursion: 1 })).data ?? [];
-  const pools = useApi<string[]>('/1.0/storage-pools').data?.map((url) => entityOf(url).name);
+  const poolUrls = useApi<string[] | null>('/1.0/storage-pools').data;
+  const pools = poolUrls === null ? [] : poolUrls?.map((url) => entityOf(url).name);
   const used = draft.profiles.flatMap((name) => profiles.filter((profile) => profile.name === name));
   const inherited: Inherited = {
     config: Object.assign({}, ...used.map(({ config }) => config)),
