@@ -60,6 +60,10 @@ export class RollingUpgrade {
     const problems = state.members
       .filter((member) => !member.is_serving)
       .map((member) => `${nameOf(member)} does not serve. Start or remove it`);
+    // It may be what stopped the last run, and the next members would then count it as known.
+    if (!isUniform(state) && problems.length === 0)
+      for (const { message } of await this.criticalFindings())
+        problems.push(`the upgrade is half done, and "incus cluster health" has a critical finding: ${message}. Mend it, or go back`);
     const pending = state.members.filter(({ schema }) => isUniform(state) || schema < newestOf(state)).map(({ name }) => name);
     const steps = [];
     for (const member of inOrder(state, pending)) {

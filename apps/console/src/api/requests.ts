@@ -1,13 +1,13 @@
 import { useMutation } from '@tanstack/react-query';
+import { useEffect, useRef } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { Envelope } from '@incus/api/values/envelope.js';
 import { ApiError, ConnectError, hasStatus } from '@incus/client/api-error.js';
 import { envelopeOf } from '@incus/client/fetch-client.js';
 import { formatBytes, messageOf } from '../text/format.js';
 import { client, loginHeaders } from './client.js';
-import { refreshQueries } from './queries.js';
-import { useEffect, useRef } from 'react';
 import { notify } from './notifications.js';
+import { refreshQueries } from './queries.js';
 
 /** Receives a line about how far the work has come. */
 export type Progress = (text: string) => void;

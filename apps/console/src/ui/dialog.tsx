@@ -1,3 +1,4 @@
+import { useBlocker } from '@tanstack/react-router';
 import { X } from 'lucide-react';
 import { type FormEvent, Fragment, type ReactElement, type ReactNode, useState } from 'react';
 import { Dialog as AriaDialog, Heading, Modal, ModalOverlay } from 'react-aria-components';
@@ -7,7 +8,6 @@ import { Button } from './button.js';
 import { EqualCommand } from './command.js';
 import { TextField } from './fields.js';
 import { Problem } from './notice.js';
-import { useBlocker } from '@tanstack/react-router';
 
 const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement } | undefined>(undefined);
 let lastId = 0;

@@ -1,7 +1,7 @@
+import { invalid } from '@incus/base/fault.js';
 import type { SqlValue } from '../sqlite/connection.js';
 import type { Tx, View } from '../store/store.js';
 import { HAS_ITS_CERTIFICATE, type Holder, HOLDER_COLUMNS, holderValues } from './auth-holders.js';
-import { invalid } from '@incus/base/fault.js';
 
 /** For each holder. A further one replaces the oldest. */
 export const LOGINS_MAX = 100;

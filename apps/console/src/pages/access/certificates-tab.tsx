@@ -17,6 +17,7 @@ import { Card } from '../../ui/page.js';
 import { Table } from '../../ui/table.js';
 import { Badge } from '../../ui/values.js';
 import { issueToken, OpenTokens, type TokenKind } from '../cluster/open-tokens.js';
+import { useIdentities } from './identities.js';
 
 const TRUST_TOKENS: TokenKind<TrustToken> = {
   noun: 'trust token',
@@ -26,15 +27,17 @@ const TRUST_TOKENS: TokenKind<TrustToken> = {
   revokeCommand: (name) => incus('config', 'trust', 'revoke-token', name),
 };
 
-function accessOf({ type, restricted, projects }: Certificate): string {
+function accessOf({ type, restricted, projects }: Certificate, groups: readonly string[]): string {
   const scope = projects?.length ? `${projects.length === 1 ? 'project' : 'projects'} ${projects.join(', ')}` : '';
   if (type === 'metrics') return restricted ? `Metrics of ${scope || 'no project'}` : 'Metrics';
   if (!restricted) return 'Everything';
-  return scope === '' ? 'Only by its groups' : `Only ${scope}`;
+  const sources = [scope, groups.length > 0 && `the roles of ${groups.join(', ')}`].filter(Boolean);
+  return sources.length === 0 ? 'Nothing' : `Only ${sources.join(' and ')}`;
 }
 
 export function CertificatesTab(): ReactNode {
   const { self } = useSession();
+  const identities = useIdentities();
   const isOwn = ({ fingerprint }: Certificate): boolean => self.id === `tls/${fingerprint}`;
   const add = (
     <Button icon={Plus} isSmall onClick={() => openDialog(<TrustClient />)}>
@@ -77,7 +80,10 @@ export function CertificatesTab(): ReactNode {
                     </>
                   ),
                 },
-                { title: 'Access', cell: accessOf },
+                {
+                  title: 'Access',
+                  cell: (one) => accessOf(one, identities.find(({ id }) => id === `tls/${one.fingerprint}`)?.groups ?? []),
+                },
                 {
                   title: 'Fingerprint',
                   isMinor: true,

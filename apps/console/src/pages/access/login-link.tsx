@@ -1,6 +1,8 @@
 import { Link2 } from 'lucide-react';
 import { type ReactNode, useRef, useState } from 'react';
+import type { AuthIdentity } from '@incus/api/access/auth-group.js';
 import type { AuthLoginLink } from '@incus/api/access/auth-login.js';
+import { client } from '../../api/client.js';
 import { request } from '../../api/requests.js';
 import { flag, incus } from '../../text/commands.js';
 import { formatTime } from '../../text/format.js';
@@ -66,6 +68,10 @@ export function CreateLoginLink({ identity: initial }: { readonly identity: stri
   const create = async (): Promise<void> => {
     const group = { name: name.trim(), description: `Roles of ${identity}`, members: [identity], roles: [role] };
     if (isNew && created.current !== JSON.stringify(group)) {
+      const { value: identities } = await client.get<AuthIdentity[]>('/1.0/x-auth/identities');
+      // The link would have that person's other roles too.
+      if (identities.some(({ id }) => id === identity))
+        throw new Error(`${identity} exists. Choose another name, or that person under "For"`);
       await request('POST', '/1.0/x-auth/groups', group);
       created.current = JSON.stringify(group);
     }

@@ -52,7 +52,9 @@ export function RoleFields({ value, onChange }: { readonly value: AuthRole; read
     const newName = newType === 'project' ? newProject : newType === type ? name : '';
     onChange({ role, type: newType, project: hasProject ? newProject : '', name: newName });
   };
-  const canBecomeRoot = !['viewer', 'user'].includes(role) && type !== 'server';
+  // A manager can lift the restrictions of a project.
+  const isUnbounded = type === 'server' || (type === 'project' && role !== 'operator');
+  const rootWarning = ` ${isUnbounded ? 'This' : 'Unless the project is restricted, this'} allows becoming root of the server.`;
   return (
     <>
       <Select
@@ -60,7 +62,7 @@ export function RoleFields({ value, onChange }: { readonly value: AuthRole; read
         options={Object.keys(ROLES)}
         value={role}
         onChange={(next) => onChange({ ...value, role: next })}
-        hint={`${ROLES[role]}${canBecomeRoot ? ' Unless the project is restricted, this allows becoming root of the server.' : ''}`}
+        hint={`${ROLES[role]}${['viewer', 'user'].includes(role) ? '' : rootWarning}`}
       />
       <div className="field-row">
         <Select

@@ -86,7 +86,8 @@ function Remove({ host }: { readonly host: Host }): ReactNode {
     >
       {!force && obstacle && (
         <Notice tone="warning">
-          {obstacle} {isSilent(host) ? 'Start it first.' : 'Evacuate it first.'}
+          {obstacle}{' '}
+          {isSilent(host) ? 'Start it first.' : host.status === 'Evacuated' ? 'Move or delete them first.' : 'Evacuate it first.'}
         </Notice>
       )}
       <Checkbox label="Force" hint="Only for a server that is broken or will not return." value={force} onChange={setForce} />

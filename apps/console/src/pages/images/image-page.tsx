@@ -11,6 +11,7 @@ import { projectFlag, withoutEmpty } from '../../text/commands.js';
 import { formatBytes, isNever, typeName } from '../../text/format.js';
 import { ButtonLink, CopyButton } from '../../ui/button.js';
 import { Checkbox, TextField } from '../../ui/fields.js';
+import { Notice } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
 import { Badge, Facts, Time } from '../../ui/values.js';
 import { Inherited } from '../objects/inherited.js';
@@ -114,6 +115,10 @@ function Configuration({ image, isReadOnly }: { readonly image: Image; readonly 
       writable={['public', 'auto_update', 'properties', 'profiles', 'expires_at']}
       command={() => ['image', 'edit', name, projectFlag(project)]}
       isReadOnly={isReadOnly}
+      warning={(before, after) =>
+        !isNever(String(before['expires_at'])) &&
+        isNever(String(after['expires_at'])) && <Notice tone="warning">The expiry stays: it can be moved, but not removed.</Notice>
+      }
     >
       {(draft, change) => {
         const properties = draft['properties'] as ConfigMap;

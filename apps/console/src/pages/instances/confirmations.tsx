@@ -1,10 +1,10 @@
 import type { ReactNode } from 'react';
 import { useApi } from '../../api/queries.js';
+import { useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
 import { ConfirmDialog } from '../../ui/dialog.js';
 import { commandsFor, forEachInstance, namesOf } from './bulk.js';
 import { deleteInstance, type InstanceHead, instanceUrl, POWER, power, type PowerAction } from './power.js';
-import { useSession } from '../../api/session.js';
 
 const titleOf = (verb: string, instances: readonly InstanceHead[], project: string): string =>
   `${verb} ${instances.length === 1 ? namesOf(instances, project) : countOf(instances.length, 'instance')}`;

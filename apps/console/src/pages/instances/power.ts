@@ -1,11 +1,11 @@
 import { Pause, Play, Power, RotateCw, Square, type LucideIcon } from 'lucide-react';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
-import { appendQuery, path, type Query } from '@incus/client/calls.js';
-import type { InstanceName } from '../../api/instance-summaries.js';
-import { request } from '../../api/requests.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { isTrue } from '@incus/api/values/go-text.js';
+import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
+import type { InstanceName } from '../../api/instance-summaries.js';
+import { request } from '../../api/requests.js';
 
 /** What the actions need to know of an instance. */
 export interface InstanceHead extends InstanceName {

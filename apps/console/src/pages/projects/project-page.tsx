@@ -2,12 +2,14 @@ import { Box } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Project } from '@incus/api/projects/project.js';
 import { appendQuery, path } from '@incus/client/calls.js';
+import { client } from '../../api/client.js';
 import { useNavigate, usePathParameters } from '../../api/location.js';
 import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
 import { useMay, useSession } from '../../api/session.js';
 import { ObjectEditor } from '../../editor/object-editor.js';
 import { incus } from '../../text/commands.js';
+import { entityOf } from '../../text/entities.js';
 import { countOf, sentenceOf } from '../../text/format.js';
 import { ButtonLink } from '../../ui/button.js';
 import { ConfirmDialog, RenameDialog } from '../../ui/dialog.js';
@@ -17,7 +19,6 @@ import { type Feature, FEATURES, hasFeature } from '../objects/inherited.js';
 import { ObjectMenu } from '../objects/object-menu.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
 import { InUse, UsedBy } from '../objects/used-by.js';
-import { usersOf } from '../objects/users.js';
 import { contentsOf, isRestricted } from './project.js';
 import { Quotas } from './quotas.js';
 
@@ -134,7 +135,8 @@ function DeleteProject({ project }: { readonly project: Project }): ReactNode {
   const { project: current } = useSession();
   const navigate = useNavigate();
   const { name } = project;
-  const contents = usersOf(contentsOf(project));
+  // Volumes of one name on several members have the same URL, and each counts.
+  const contents = contentsOf(project).map(entityOf);
   const isForced = contents.length > 0;
   const losses = [...new Set(contents.map(({ kind }) => kind))].map((kind) => {
     const names = contents.filter((one) => one.kind === kind).map((one) => one.name);
@@ -149,6 +151,9 @@ function DeleteProject({ project }: { readonly project: Project }): ReactNode {
       loses={[`the project ${name} and its configuration`, ...losses]}
       command={incus('project', 'delete', name, isForced && '--force')}
       onSubmit={async () => {
+        const [seen, now] = [contentsOf(project), contentsOf((await client.get<Project>(urlOf(name))).value)];
+        if (now.length > seen.length || now.some((url) => !seen.includes(url)))
+          throw new Error('The project has got more objects, so nothing was deleted. Close this dialog and look again');
         await request('DELETE', appendQuery(urlOf(name), { force: isForced || undefined }));
         navigate(appendQuery(PARENT.to, { project: current === name ? 'default' : current }));
       }}

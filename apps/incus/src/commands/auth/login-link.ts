@@ -58,7 +58,11 @@ incus auth login-link user/carol --role operator --on project/web --expiry 2H
 async function grant(cli: Cli, { client, remote, name: identity }: Resource, role: AuthRole): Promise<void> {
   if (!identity.startsWith(USER)) throw new Error('--role needs an identity user/NAME');
   const name = identity.slice(USER.length);
-  if ((await listGroups(client)).some((group) => group.name === name))
+  const groups = await listGroups(client);
+  const others = groups.filter((group) => group.name !== name && group.members.includes(identity)).map((group) => quoted(group.name));
+  if (others.length > 0)
+    throw new Error(`${identity} already has the roles of ${others.join(', ')}. Choose another name, or leave out --role for that person`);
+  if (groups.some((group) => group.name === name))
     await changeGroup(cli, `${remote}:${name}`, ({ members, roles }) => {
       if (members.length !== 1 || members[0] !== identity)
         throw new Error(

@@ -1,7 +1,7 @@
-import { invalid } from '@incus/base/fault.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { isTimestamp } from '@incus/api/values/time.js';
+import { invalid } from '@incus/base/fault.js';
 
 const LIMIT_MAX = 1000;
 const STATUSES: readonly string[] = ['success', 'failure', 'cancelled'];
