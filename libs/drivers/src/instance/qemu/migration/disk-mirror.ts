@@ -179,6 +179,8 @@ function joinStreams(one: Duplex, other: Duplex): void {
   ] as const) {
     from.on('error', () => from.destroy());
     from.once('close', () => to.destroy());
+    // It may have closed earlier. QEMU would then wait for the target for ever, and the guest with it.
+    if (from.destroyed) to.destroy();
     from.pipe(to);
   }
 }

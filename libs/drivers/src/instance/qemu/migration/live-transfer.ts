@@ -114,6 +114,7 @@ export async function receiveState<T>(connection: Duplex, folder: string, use: (
   own.on('error', () => own.destroy());
   const lose = (): void => void own.destroy();
   connection.once('close', lose);
+  if (connection.destroyed) lose();
   connection.pipe(own);
   try {
     return await use({ layout, descriptor: descriptorOf(other), isArriving: true, disks });
