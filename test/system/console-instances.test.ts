@@ -315,9 +315,10 @@ withBrowser('instances in the console', () => {
     await there.inspect('member-lost');
     cluster.ok(other, 'create', '--empty', 'meanwhile', '--target', `m${other}`);
     await elsewhere.row('meanwhile').waitFor();
+    await elsewhere.sees('Not all members can be reached');
     await cluster.member(leader).launch();
     await there.row('meanwhile').waitFor();
-    await there.page.getByText('does not answer').waitFor({ state: 'detached' });
+    for (const { page } of [there, elsewhere]) await page.locator('.connection-banner .notice').waitFor({ state: 'detached' });
     await Promise.all([there.close(), elsewhere.close()]);
   });
 });

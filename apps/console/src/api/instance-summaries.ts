@@ -2,7 +2,7 @@ import { useQuery, type UseQueryResult } from '@tanstack/react-query';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { client } from './client.js';
-import { queryClient } from './queries.js';
+import { pollOr, queryClient } from './queries.js';
 
 const KEY = 'instances';
 /** More changed instances than this are cheaper to read as a whole list, and their names would not fit into a URL. */
@@ -24,7 +24,7 @@ export function useInstanceSummaries(project: string | undefined): UseQueryResul
   return useQuery({
     queryKey: [KEY, project],
     queryFn: async ({ signal }) => (await client.get<InstanceSummary[]>(urlOf(project), { signal })).value,
-    refetchInterval: POLL_MS,
+    refetchInterval: pollOr(POLL_MS),
     structuralSharing: false,
     meta: { refresh: 'actions' },
   });

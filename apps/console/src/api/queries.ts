@@ -25,6 +25,14 @@ export const queryClient: QueryClient = new QueryClient({
   },
 });
 
+/** A read that failed because the cluster could not answer is repeated at this interval. */
+const UNAVAILABLE_RETRY_MS = 3000;
+
+export const pollOr =
+  (everyMs: number | undefined, isConstant = false) =>
+  ({ state: { error } }: { readonly state: { readonly error: Error | null } }): number | undefined =>
+    !isConstant && hasStatus(error, 503) ? UNAVAILABLE_RETRY_MS : everyMs;
+
 export interface ReadOptions {
   /** Also reads again at this interval, for what changes without an event. */
   readonly everyMs?: number | undefined;
@@ -41,14 +49,15 @@ function queryOf<T>(url: string | undefined, { everyMs, refresh = 'events', keep
     queryKey: ['api', url],
     queryFn: ({ signal }: { signal: AbortSignal }) => client[allowsStale ? 'getEvenIfStale' : 'get']<T>(url ?? '', { signal }),
     enabled: url !== undefined,
-    refetchInterval: everyMs,
+    refetchInterval: pollOr(everyMs, refresh === 'never'),
     meta: { refresh },
     ...(refresh === 'never' ? { staleTime: Infinity } : {}),
     ...(keepsPrevious ? { placeholderData: keepPreviousData } : {}),
   };
 }
 
-const valueOf = <T>({ value }: Versioned<T>): T => value;
+/** As in Incus, some lists are null when they are empty. */
+const valueOf = <T>({ value }: Versioned<T>): T => value ?? ([] as T);
 
 /** Reads a URL of the API and keeps it current. @param url Undefined: do not ask. */
 export const useApi = <T>(url: string | undefined, options: ReadOptions = {}): UseQueryResult<T> =>

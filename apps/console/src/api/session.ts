@@ -54,5 +54,8 @@ const NO_MEMBERS: readonly ClusterMember[] = [];
 /** The members of the cluster; none on a single server, or while they load. A member that fails sends no event, so this polls. */
 export function useMembers(): readonly ClusterMember[] {
   const { server_clustered: isClustered } = useSession().server.environment;
-  return useApi<ClusterMember[]>(isClustered ? '/1.0/cluster/members?recursion=1' : undefined, { everyMs: 5000 }).data ?? NO_MEMBERS;
+  return (
+    useApi<ClusterMember[]>(isClustered ? '/1.0/cluster/members?recursion=1' : undefined, { everyMs: 5000, allowsStale: true }).data ??
+    NO_MEMBERS
+  );
 }

@@ -1,6 +1,8 @@
 import type { ReactNode } from 'react';
+import { firstShown } from './measured.js';
 
 const [WIDTH, HEIGHT] = [88, 22];
+const STEPS_MIN = 3;
 
 interface SparklineProps {
   /** Oldest first. Null is a gap. */
@@ -10,7 +12,8 @@ interface SparklineProps {
 }
 
 /** Decoration beside a figure. */
-export function Sparkline({ values, least }: SparklineProps): ReactNode {
+export function Sparkline({ values: all, least }: SparklineProps): ReactNode {
+  const values = all.slice(firstShown([all], STEPS_MIN));
   const top = Math.max(least, ...values.map((value) => value ?? 0));
   const xOf = (index: number): string => (1 + (index * (WIDTH - 2)) / Math.max(values.length - 1, 1)).toFixed(1);
   const yOf = (value: number): string => (HEIGHT - 2 - (value / top) * (HEIGHT - 4)).toFixed(1);

@@ -7,10 +7,19 @@ import { countOf, formatBytes, formatCpu, formatRate, sentenceOf } from '../text
 import { Segments } from '../ui/fields.js';
 import { Loaded } from '../ui/notice.js';
 import { Card } from '../ui/page.js';
+import { firstShown } from './measured.js';
 import { TimeChart } from './time-chart.js';
 
 const RANGES = USAGE_RANGES.map((value) => ({ value, label: sentenceOf(value) }));
 const KIB = 1024;
+/** Five minutes in the range of an hour. */
+const STEPS_MIN = 30;
+
+function measuredPart(history: UsageHistory): UsageHistory {
+  const first = firstShown(Object.values(history.series), STEPS_MIN);
+  const entries = Object.entries(history.series).map(([name, values]: [string, unknown[]]) => [name, values.slice(first)]);
+  return { ...history, start: history.start + first * history.step, series: Object.fromEntries(entries) as UsageHistory['series'] };
+}
 
 /** The history of an instance or a server. @param url Below `/1.0/x-usage`, without the range. */
 export function UsageCharts({ url }: { readonly url: string }): ReactNode {
@@ -24,7 +33,8 @@ export function UsageCharts({ url }: { readonly url: string }): ReactNode {
   return (
     <Card title="Usage" isFlush actions={<Segments label="Time range" options={RANGES} value={range} onChange={choose} />}>
       <Loaded query={history}>
-        {({ start, step, series, totals }) => {
+        {(whole) => {
+          const { start, step, series, totals } = measuredPart(whole);
           const bytes = { start, step, isBytes: true, format: formatBytes, least: 4 * KIB * KIB };
           const rates = { ...bytes, format: formatRate, least: 4 * KIB };
           const of = (total: number | undefined): string | undefined => (total ? `of ${formatBytes(total)}` : undefined);

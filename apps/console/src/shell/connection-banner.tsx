@@ -1,23 +1,45 @@
-import type { ReactNode } from 'react';
-import type { ClusterMember } from '@incus/api/cluster/cluster.js';
+import { type ReactNode, useEffect, useRef } from 'react';
+import { path } from '@incus/client/calls.js';
 import { useCell } from '../api/cell.js';
 import { isReachable } from '../api/live.js';
-import { useApi } from '../api/queries.js';
-import { useSession } from '../api/session.js';
+import { usePathname } from '../api/location.js';
+import { refreshQueries } from '../api/queries.js';
+import { useMembers, useSession } from '../api/session.js';
+import { isSilent } from '../pages/cluster/hosts.js';
+import { Link } from '../ui/link.js';
 import { Notice } from '../ui/notice.js';
 
-/** Says when the member that serves this page does not answer, and offers the other members. */
+const NAMED_MAX = 5;
+
+/** Says when the member that serves this page does not answer, or when others do not. */
 export function ConnectionBanner(): ReactNode {
-  const { server_name: name, server_clustered: isClustered } = useSession().server.environment;
-  const members = useApi<ClusterMember[]>(isClustered ? '/1.0/cluster/members?recursion=1' : undefined, { refresh: 'actions' }).data ?? [];
-  const others = members.filter(({ server_name, url }) => server_name !== name && url.startsWith('https://'));
+  const { server_name: name } = useSession().server.environment;
+  const others = useMembers().filter(({ server_name }) => server_name !== name);
+  const silent = others.filter(isSilent).map(({ server_name }) => server_name);
+  useRefreshAtChange(silent.join());
+  // These pages say it themselves.
+  const isSaid = /^\/(cluster|upgrade|$)/.test(usePathname());
+  const alternatives = others.filter((member) => !isSilent(member) && member.url.startsWith('https://'));
   return (
     <div className="connection-banner" role="status">
-      {!useCell(isReachable) && (
+      {useCell(isReachable) ? (
+        silent.length > 0 &&
+        !isSaid && (
+          <Notice tone="warning">
+            <strong>Not all members can be reached.</strong> Their instances have the status Error, and cannot be changed:
+            {silent.slice(0, NAMED_MAX).map((member) => (
+              <Link key={member} className="other-member" to={path`/cluster/${member}`}>
+                {member}
+              </Link>
+            ))}
+            {silent.length > NAMED_MAX && ` and ${silent.length - NAMED_MAX} more`}
+          </Notice>
+        )
+      ) : (
         <Notice tone="warning">
           <strong>{name} does not answer.</strong> This page shows what was known before, and continues when the server is back.
-          {others.length > 0 && ' You can also log in at another member:'}
-          {others.slice(0, 5).map(({ server_name, url }) => (
+          {alternatives.length > 0 && ' You can also log in at another member:'}
+          {alternatives.slice(0, NAMED_MAX).map(({ server_name, url }) => (
             <a key={server_name} className="other-member" href={`${url}${location.pathname}${location.search}`}>
               {server_name}
             </a>
@@ -26,4 +48,13 @@ export function ConnectionBanner(): ReactNode {
       )}
     </div>
   );
+}
+
+/** A member that fails or returns sends no event, but changes what most pages show. */
+function useRefreshAtChange(silent: string): void {
+  const known = useRef(silent);
+  useEffect(() => {
+    if (known.current !== silent) void refreshQueries('actions');
+    known.current = silent;
+  }, [silent]);
 }

@@ -7,7 +7,7 @@ import { type Progress, useAction } from '../api/requests.js';
 import { Button } from './button.js';
 import { EqualCommand } from './command.js';
 import { TextField } from './fields.js';
-import { Problem } from './notice.js';
+import { Notice, Problem } from './notice.js';
 
 const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement } | undefined>(undefined);
 let lastId = 0;
@@ -157,9 +157,11 @@ interface RenameDialogProps {
   readonly name: string;
   readonly command: (newName: string) => string;
   readonly onRename: (newName: string) => Promise<unknown>;
+  /** Why the server would refuse. */
+  readonly obstacle?: string | false;
 }
 
-export function RenameDialog({ name, command, onRename }: RenameDialogProps): ReactNode {
+export function RenameDialog({ name, command, onRename, obstacle }: RenameDialogProps): ReactNode {
   const [newName, setNewName] = useState(name);
   const wanted = newName.trim();
   return (
@@ -167,9 +169,10 @@ export function RenameDialog({ name, command, onRename }: RenameDialogProps): Re
       title={`Rename ${name}`}
       submitLabel="Rename"
       command={command(wanted)}
-      isIncomplete={wanted === name}
+      isIncomplete={wanted === name || Boolean(obstacle)}
       onSubmit={() => onRename(wanted)}
     >
+      {obstacle && <Notice tone="warning">{obstacle}</Notice>}
       <TextField label="New name" value={newName} onChange={setNewName} required autoFocus />
     </FormDialog>
   );

@@ -59,7 +59,9 @@ const SHOWN_MAX = 3;
 export function Resources({ operation, project }: { readonly operation: Operation; readonly project?: string | undefined }): ReactNode {
   const urls = [...new Set(Object.values(operation.resources ?? {}).flat())];
   // Incus lists a container under two URLs.
-  const known = urls.filter((url) => entityOf(url).page !== undefined);
+  const linked = urls.filter((url) => entityOf(url).page !== undefined);
+  // The name of a snapshot or backup includes that of its instance.
+  const known = linked.filter((url) => !linked.some((other) => other.startsWith(`${url.split('?')[0]}/`)));
   if (known.length === 0) return null;
   return (
     <span className="chips">

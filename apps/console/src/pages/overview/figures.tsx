@@ -44,7 +44,9 @@ interface InstanceFiguresProps {
   readonly isBrief?: boolean;
 }
 
-export function InstanceFigures({ instances: { data, error }, isOfAll, isBrief }: InstanceFiguresProps): ReactNode {
+export function InstanceFigures({ instances: { data: last, error }, isOfAll, isBrief }: InstanceFiguresProps): ReactNode {
+  // After a failed read, the last counts would pass for current ones.
+  const data = error === null ? last : undefined;
   const spansProjects = useSession().projects.length > 1 && isOfAll === true;
   if (data === undefined)
     return (

@@ -30,7 +30,7 @@ interface Present {
 }
 
 export function SetupPage(): ReactNode {
-  const pools = useApi<StoragePool[] | null>('/1.0/storage-pools?recursion=1');
+  const pools = useApi<StoragePool[]>('/1.0/storage-pools?recursion=1');
   const networks = useApi<Network[]>('/1.0/networks?recursion=1&project=default');
   const profile = useApi<Profile>(DEFAULT_PROFILE);
   const isAdministrator = useMay()('server', 'can_edit');
@@ -45,9 +45,7 @@ export function SetupPage(): ReactNode {
           {(loadedPools) => (
             <Loaded query={networks}>
               {(loadedNetworks) => (
-                <Loaded query={profile}>
-                  {(loaded) => <Guide pools={loadedPools ?? []} networks={loadedNetworks} profile={loaded} />}
-                </Loaded>
+                <Loaded query={profile}>{(loaded) => <Guide pools={loadedPools} networks={loadedNetworks} profile={loaded} />}</Loaded>
               )}
             </Loaded>
           )}

@@ -15,7 +15,7 @@ import { PoolUsage } from './pool-usage.js';
 import { isShared, type Pool } from './storage.js';
 
 export function PoolsPage(): ReactNode {
-  const pools = useApi<Pool[] | null>(useProjectUrl()('/1.0/storage-pools', { recursion: 1 }));
+  const pools = useApi<Pool[]>(useProjectUrl()('/1.0/storage-pools', { recursion: 1 }));
   const create = useMay()('server', 'can_create_storage_pools') && (
     <Button tone="primary" icon={Plus} onClick={() => openDialog(<CreatePool />)}>
       Create pool
@@ -27,7 +27,7 @@ export function PoolsPage(): ReactNode {
         {(rows) => (
           <ObjectList
             label="Storage pools"
-            rows={rows ?? []}
+            rows={rows}
             rowKey={({ name }) => name}
             textOf={({ name, description, driver }) => `${name} ${description} ${driver}`}
             empty={

@@ -1,7 +1,10 @@
 import { type FormEvent, type ReactNode, useState } from 'react';
 import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
+import type { Project } from '@incus/api/projects/project.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { path } from '@incus/client/calls.js';
 import { useNavigate, useSearchParameter } from '../../../api/location.js';
 import { notify } from '../../../api/notifications.js';
 import { useApi } from '../../../api/queries.js';
@@ -49,8 +52,7 @@ export function CreatePage(): ReactNode {
   const [progress, setProgress] = useState('');
   const onChange = (change: Partial<Draft>): void => setDraft((current) => ({ ...current, ...change }));
   const profiles = useApi<Profile[]>(inProject('/1.0/profiles', { recursion: 1 })).data ?? [];
-  const poolUrls = useApi<string[] | null>('/1.0/storage-pools').data;
-  const pools = poolUrls === null ? [] : poolUrls?.map((url) => entityOf(url).name);
+  const pools = useApi<string[]>('/1.0/storage-pools').data?.map((url) => entityOf(url).name);
   const used = draft.profiles.flatMap((name) => profiles.filter((profile) => profile.name === name));
   const inherited: Inherited = {
     config: Object.assign({}, ...used.map(({ config }) => config)),
@@ -59,14 +61,20 @@ export function CreatePage(): ReactNode {
   const request = requestOf(draft, inherited.devices);
   const target = (draft.origin === 'iso' && draft.iso?.location) || draft.target;
   const isScheduled = server.environment.server_clustered && (target === '' || target.startsWith('@'));
+  // The plan tells how many instances each member has, so it is for administrators only.
+  const isPlanned = useMay()('server', 'can_edit') && isScheduled;
   const uploadsIso = draft.origin === 'iso' && draft.file !== undefined;
   // The scheduler cannot know a volume that has yet to be uploaded.
   const planned = uploadsIso ? requestOf({ ...draft, file: undefined }, inherited.devices) : request;
-  const plan = usePlacement(planned, target);
+  // Without a plan, an ISO goes to the member that serves the page, and its VM must follow if the project allows the choice.
+  const rules = useApi<Project>(uploadsIso ? path`/1.0/projects/${project}` : undefined).data?.config ?? {};
+  const mayChoose = !isTrue(rules['restricted']) || rules['restricted.cluster.target'] === 'allow';
+  const unplanned = uploadsIso && isScheduled && target === '' && mayChoose ? server.environment.server_name : target;
+  const plan = usePlacement(planned, isPlanned ? target : undefined);
 
   const create = useAction(async () => {
     setProgress('');
-    const member = uploadsIso && isScheduled ? (await planPlacement(project, target, planned)).member : target;
+    const member = uploadsIso && isPlanned ? (await planPlacement(project, target, planned)).member : unplanned;
     const name = await createInstance({ draft, inherited: inherited.devices, project, target: member, onChange, onProgress: setProgress });
     setProgress('Starting');
     // The instance exists now, so a failed start is reported on its page, where it can be mended.
@@ -110,10 +118,10 @@ export function CreatePage(): ReactNode {
                 Memory: sizeOf(draft.memory) || (inherited.config['limits.memory'] ?? (isVm ? '1GiB' : 'No limit')),
                 Pool: poolOf(draft, inherited.devices),
                 Network: draft.network || (nic?.['network'] ?? nic?.['parent'] ?? 'None'),
-                Member: !isScheduled && target !== '' && target,
+                Member: !isPlanned && server.environment.server_clustered && (target || 'Chosen by the cluster'),
               }}
             />
-            {isScheduled && <PlacementReasons plan={plan} />}
+            {isPlanned && <PlacementReasons plan={plan} />}
             {overridden.length > 0 && <Notice tone="warning">It will not get these from its profiles: {overridden.join(', ')}.</Notice>}
             <Checkbox label="Start it" value={draft.start} onChange={(start) => onChange({ start })} />
             <Problem error={create.error} />
@@ -124,7 +132,7 @@ export function CreatePage(): ReactNode {
               {create.isBusy && progress}
             </p>
             <EqualCommand
-              command={commandsOf(draft, inherited.devices, project, uploadsIso && isScheduled ? (plan.data?.member ?? '') : target)}
+              command={commandsOf(draft, inherited.devices, project, uploadsIso && isPlanned ? (plan.data?.member ?? '') : unplanned)}
             />
           </Card>
         </div>
@@ -156,6 +164,7 @@ function Source({ draft, onChange, pools }: Part & { readonly pools: readonly st
         onChange={(name) => onChange({ name })}
         placeholder="Random, if you leave it empty"
         pattern="\s*[A-Za-z0-9]([A-Za-z0-9\-]{0,61}[A-Za-z0-9])?\s*"
+        title="Letters, digits and hyphens, but no hyphen at the start or end"
         hint="Also its host name: letters, digits and hyphens."
         autoFocus
       />

@@ -19,16 +19,16 @@ export async function planPlacement(project: string, group: string, body: NewIns
   return (await client.call<PlacementPlan>('POST', url, { body, signal })).envelope.metadata;
 }
 
-/** Asks the scheduler where it would put the instance. It asks nothing on a single server, or if the target is a member. */
-export function usePlacement(request: NewInstance, target: string): UseQueryResult<PlacementPlan> {
-  const { project, server } = useSession();
+/** Asks the scheduler where it would put the instance. @param group `@GROUP` or empty. Undefined: do not ask. */
+export function usePlacement(request: NewInstance, group: string | undefined): UseQueryResult<PlacementPlan> {
+  const { project } = useSession();
   // Cloud-init data has no effect on the placement, and may hold secrets that are still being typed.
   const config = Object.fromEntries(Object.entries(request.config ?? {}).filter(([key]) => !key.startsWith('cloud-init.')));
   const body = useSettled(JSON.stringify({ ...request, config }), 400);
   return useQuery({
-    queryKey: ['placement', project, target, body],
-    queryFn: ({ signal }) => planPlacement(project, target, JSON.parse(body) as NewInstance, signal),
-    enabled: server.environment.server_clustered && (target === '' || target.startsWith('@')),
+    queryKey: ['placement', project, group, body],
+    queryFn: ({ signal }) => planPlacement(project, group ?? '', JSON.parse(body) as NewInstance, signal),
+    enabled: group !== undefined,
     placeholderData: keepPreviousData,
     retry: false,
   });
@@ -49,7 +49,7 @@ export function PlacementReasons({ plan: { data, error } }: { readonly plan: Use
       <ul className="hint">
         {Object.entries(data.refused).map(([member, reason]) => (
           <li key={member}>
-            {member} {reason}
+            <strong>{member}</strong> {reason}
           </li>
         ))}
       </ul>

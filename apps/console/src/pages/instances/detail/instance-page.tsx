@@ -138,6 +138,7 @@ function MoreActions({
   const rename = (
     <RenameDialog
       name={name}
+      obstacle={instance.status !== 'Stopped' && 'Stop the instance first.'}
       command={(newName) => incus('rename', name, newName, projectFlag(project))}
       onRename={async (newName) => {
         await request('POST', instanceUrl(instance), { name: newName });

@@ -57,7 +57,7 @@ export function OverviewTab({ instance }: TabProps): ReactNode {
       <div className="with-aside">
         <div className="stack">
           <UsageCharts url={appendQuery(path`/1.0/x-usage/instances/${name}`, { project })} />
-          <Nics state={live} />
+          {(state !== undefined || !isRunning(instance)) && <Nics state={live} />}
         </div>
         <Card title="Details">
           <Facts facts={facts} />

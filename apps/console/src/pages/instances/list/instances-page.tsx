@@ -1,8 +1,9 @@
 import { Box, Plus, SearchX, Trash2 } from 'lucide-react';
-import { type ReactNode, useMemo, useState } from 'react';
+import { type ReactNode, useEffect, useEffectEvent, useMemo, useState } from 'react';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { instanceKey, useInstanceSummaries } from '../../../api/instance-summaries.js';
 import { useSearchParameter } from '../../../api/location.js';
+import { notify } from '../../../api/notifications.js';
 import { useAction } from '../../../api/requests.js';
 import { useMay, useSession } from '../../../api/session.js';
 import { countOf, typeName } from '../../../text/format.js';
@@ -12,7 +13,8 @@ import { openDialog } from '../../../ui/dialog.js';
 import { Checkbox, SearchField, Segments } from '../../../ui/fields.js';
 import { Empty, Loaded, Problem } from '../../../ui/notice.js';
 import { Card, Page } from '../../../ui/page.js';
-import { forEachInstance } from '../bulk.js';
+import { useSettled } from '../../../ui/use-settled.js';
+import { forEachInstance, namesOf } from '../bulk.js';
 import { ConfirmDelete, ConfirmStop, needsConfirmation } from '../confirmations.js';
 import { isRunning, POWER, power, type PowerAction } from '../power.js';
 import { InstancesTable, useOrdered } from './instances-table.js';
@@ -70,6 +72,9 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
   const [savedQuery, saveQuery] = useSearchParameter('q');
   // The address follows the field, and not the other way round: the router is too slow for typing.
   const [query, setQuery] = useState(savedQuery);
+  const settledQuery = useSettled(query, 400);
+  const save = useEffectEvent((text: string) => text !== savedQuery && location.pathname.endsWith('/instances') && saveQuery(text));
+  useEffect(() => void save(settledQuery), [settledQuery]);
   const [state, setState] = useSearchParameter('status');
   const [ticked, setTicked] = useState<ReadonlySet<string>>(new Set());
   const { ordered, ...ordering } = useOrdered(rows);
@@ -83,12 +88,15 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
   const selected = useMemo(() => (ticked.size === 0 ? [] : shown.filter((row) => ticked.has(instanceKey(row)))), [shown, ticked]);
 
   const may = useMay();
+  const { project } = useSession();
   const [progress, setProgress] = useState('');
   const action = useAction(({ kind, instances }: { kind: PowerAction; instances: readonly InstanceSummary[] }) =>
     forEachInstance(instances, (instance) => power(instance, kind), setProgress),
   );
   const run = (kind: PowerAction, among: readonly InstanceSummary[]): void => {
     const instances = among.filter(kind.appliesTo);
+    const unknown = among.filter((row) => row.status === 'Error' && !kind.appliesTo(row));
+    if (unknown.length > 0) notify(`Skipped because of the status Error: ${namesOf(unknown, project)}`, 'warning');
     setProgress('');
     if (needsConfirmation(kind, instances)) openDialog(<ConfirmStop action={kind} instances={instances} />);
     else action.run({ kind, instances });
@@ -97,14 +105,7 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
   return (
     <>
       <div className="toolbar">
-        <SearchField
-          label="Search instances"
-          value={query}
-          onChange={(text) => {
-            setQuery(text);
-            saveQuery(text);
-          }}
-        />
+        <SearchField label="Search instances" value={query} onChange={setQuery} />
         <Segments label="Status" options={STATES} value={state} onChange={setState} />
         <span className="grow muted" role="status">
           {selected.length > 0
