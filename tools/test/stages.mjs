@@ -22,6 +22,7 @@ const SYSTEM_VM_TESTS = ['virtual-machines', 'machine-life', 'machine-moves', 'm
   (name) => `test/system/${name}.test.ts`,
 );
 const VM_TESTS = [...SYSTEM_VM_TESTS, ...['vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`)];
+const CONSOLE_TESTS = ['admin', 'instances', 'login', 'resources', 'screen'].map((name) => `test/system/console-${name}.test.ts`);
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'
   .split(' ')
@@ -71,6 +72,13 @@ export const STAGES = [
   // Too slow for every change: `npm run test:release`.
   { ...hostTests('release', 'Debian VM image', 'Ansible'), onRequest: true },
   { ...hostTests('etcd'), projects: ['system'], files: ETCD_TESTS, environment: { INCUS_TEST_LOG: 'etcd' }, onRequest: true },
+  {
+    ...hostTests('console'),
+    projects: ['system'],
+    files: CONSOLE_TESTS,
+    environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
+    onRequest: true,
+  },
   // On Debian 12 that is QEMU 7.2. The stage `release` has its other VM tests.
   { ...hostTests('qemu-host'), projects: ['system'], files: SYSTEM_VM_TESTS, onRequest: true },
   ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
