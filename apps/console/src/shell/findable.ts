@@ -7,7 +7,7 @@ import { useInstanceSummaries } from '../api/instance-summaries.js';
 import { useApi } from '../api/queries.js';
 import { useMay, useProjectUrl, useSession } from '../api/session.js';
 import { entityOf } from '../text/entities.js';
-import { typeName } from '../text/format.js';
+import { capitalised, typeName } from '../text/format.js';
 import { useNavigation } from './navigation.js';
 
 export interface Found {
@@ -54,7 +54,7 @@ export function useFindable(): readonly Found[] {
     const { kind, name, page } = entityOf(url);
     // These URLs name the project that owns the object, which may be `default` for one that the current project inherits.
     const to = page?.replace(/project=[^&]*/, `project=${encodeURIComponent(project)}`);
-    return to === undefined ? [] : [{ kind: `${kind.charAt(0).toUpperCase()}${kind.slice(1)}`, name, to }];
+    return to === undefined ? [] : [{ kind: capitalised(kind), name, to }];
   };
   return [
     ...(may('project', 'can_create_instances')

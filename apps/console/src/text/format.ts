@@ -43,8 +43,10 @@ export function formatRelative(time: string, nowMs: number): string {
 export const formatTime = (time: string | number): string =>
   new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
+export const capitalised = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
+
 /** `resource-limits` as `Resource limits`. */
-export const sentenceOf = (name: string): string => `${name.charAt(0).toUpperCase()}${name.slice(1).replace(/[-_]/g, ' ')}`;
+export const sentenceOf = (name: string): string => capitalised(name.replace(/(?!^)[-_]/g, ' '));
 
 export const typeName = (instanceType: string): string => (instanceType === 'virtual-machine' ? 'VM' : 'Container');
 

@@ -9,7 +9,7 @@ import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
 import { incus } from '../../text/commands.js';
-import { countOf } from '../../text/format.js';
+import { capitalised, countOf } from '../../text/format.js';
 import { Button } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
 import { ConfirmDialog, FormDialog, openDialog } from '../../ui/dialog.js';
@@ -19,8 +19,6 @@ import { Card, Page } from '../../ui/page.js';
 import { Table } from '../../ui/table.js';
 import { Badge, None, Status } from '../../ui/values.js';
 import { rolling, startUpgrade, type UpgradeRun, upgradeRun } from './upgrade-run.js';
-
-const capitalised = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
 
 export function UpgradePage(): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
@@ -137,7 +135,7 @@ function Steps({ plan, run }: { readonly plan: UpgradePlan | undefined; readonly
   );
 }
 
-/** The member restarts meanwhile, so a failed read is no news. The upgrade itself reports one that does not come back. */
+/** Reads fail while the member restarts, so their errors are not shown. The upgrade reports a member that does not return. */
 function Output({ member }: { readonly member: string }): ReactNode {
   const url = appendQuery('/1.0/x-upgrade/command', { target: member || undefined });
   const { data } = useApi<UpgradeCommand>(url, { refresh: 'actions', everyMs: 1000 });

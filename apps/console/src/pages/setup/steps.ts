@@ -1,3 +1,4 @@
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { Profile } from '@incus/api/projects/profile.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { request, update } from '../../api/requests.js';
@@ -7,8 +8,7 @@ export const DEFAULT_PROFILE = '/1.0/profiles/default?project=default';
 
 type Devices = Pick<Profile, 'devices'>;
 
-export const rootPoolOf = ({ devices }: Devices): string | undefined =>
-  Object.values(devices).find((device) => device['type'] === 'disk' && device['path'] === '/')?.['pool'];
+export const rootPoolOf = ({ devices }: Devices): string | undefined => Object.values(devices).find(isRootDisk)?.['pool'];
 
 export const nicOf = ({ devices }: Devices): ConfigMap | undefined => Object.values(devices).find((device) => device['type'] === 'nic');
 

@@ -1,3 +1,4 @@
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { InstanceSource, InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { assignments, flag, incus, projectFlag, withInput, withoutEmpty } from '../../../text/commands.js';
@@ -64,7 +65,7 @@ export function sizeOf(text: string): string {
 }
 
 export const rootOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
-  Object.entries(devices).find(([, { type, path }]) => type === 'disk' && path === '/');
+  Object.entries(devices).find(([, device]) => isRootDisk(device));
 
 export const nicOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
   Object.entries(devices).find(([, { type }]) => type === 'nic');

@@ -1,5 +1,6 @@
 import { Network } from 'lucide-react';
 import type { ReactNode } from 'react';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { useApi } from '../../../api/queries.js';
@@ -22,7 +23,7 @@ export function OverviewTab({ instance }: TabProps): ReactNode {
     everyMs: instance.status === 'Stopped' ? undefined : 3000,
   });
   const live = isRunning(instance) ? state : undefined;
-  const root = Object.values(devices).find((device) => device['type'] === 'disk' && device['path'] === '/');
+  const root = Object.values(devices).find(isRootDisk);
   const isVm = instance.type === 'virtual-machine';
   const facts = {
     Member: isClustered && <Link to={path`/cluster/${location}`}>{location}</Link>,

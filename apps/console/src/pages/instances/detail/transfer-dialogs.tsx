@@ -1,4 +1,5 @@
 import { type ReactNode, useState } from 'react';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { appendQuery } from '@incus/client/calls.js';
@@ -28,9 +29,7 @@ export function MoveInstance({ instance }: Props): ReactNode {
   const members = useMembers().filter(({ server_name, roles }) => server_name !== location && !roles.includes('witness'));
   const pools = (useApi<string[]>('/1.0/storage-pools').data ?? []).map((url) => entityOf(url).name);
   const [to, setTo] = useState({ member: '', pool: '', project: '' });
-  const pool = Object.values(instance.expanded_devices ?? {}).find((device) => device['type'] === 'disk' && device['path'] === '/')?.[
-    'pool'
-  ];
+  const pool = Object.values(instance.expanded_devices ?? {}).find(isRootDisk)?.['pool'];
   const runs = instance.status !== 'Stopped';
   const live = runs && instance.type === 'virtual-machine' && isTrue(instance.expanded_config?.['migration.stateful']) && to.project === '';
   // The server stops and starts an instance itself only for a move to another member.
