@@ -18,6 +18,7 @@ import { migration as networkAddressSets } from './0017-network-address-sets.js'
 import { migration as remoteNetworkPeers } from './0018-remote-network-peers.js';
 import { migration as release02 } from './0019-release-0.2.js';
 import { migration as authLogins } from './0020-auth-logins.js';
+import { migration as backupsAndReplicas } from './0021-backups-and-replicas.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -41,6 +42,7 @@ export const migrations: readonly Migration[] = [
   remoteNetworkPeers,
   release02,
   authLogins,
+  backupsAndReplicas,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */

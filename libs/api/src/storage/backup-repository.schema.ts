@@ -1,0 +1,17 @@
+import { type Shape, configMap, flag, patch, struct, text } from '../values/go-json.schema.js';
+import type {
+  BackupRepositoriesPost,
+  BackupRepositoryPut,
+  BackupRepositoryVerifyPost,
+  RepositoryBackupRestorePost,
+  RepositoryBackupsPost,
+} from './backup-repository.js';
+
+const putFields = { description: text, config: configMap, secrets: configMap } satisfies Shape<BackupRepositoryPut>;
+
+export const BackupRepositoriesPostSchema = struct<BackupRepositoriesPost>({ ...putFields, name: text, url: text });
+export const BackupRepositoryPutSchema = struct<BackupRepositoryPut>(putFields);
+export const BackupRepositoryPatchSchema = patch<BackupRepositoryPut>(putFields);
+export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({ type: text, name: text, pool: text, full: flag });
+export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestorePost>({ name: text, pool: text });
+export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });

@@ -1,0 +1,133 @@
+/** `/1.0/x-backup-repositories`: restic repositories and the backups in them. Incus does not have these routes. */
+
+import type { ConfigMap } from '../values/config-map.js';
+
+/** `PUT` and `PATCH /1.0/x-backup-repositories/{name}`. */
+export interface BackupRepositoryPut {
+  description: string;
+  config: ConfigMap;
+  /**
+   * Write-only: `password`, `ssh.key`, and variables of restic's back ends such as `AWS_SECRET_ACCESS_KEY`. Secrets that are left out
+   * stay as they are, also in a `PUT`. An empty value removes one.
+   */
+  secrets: ConfigMap;
+}
+
+/** `POST /1.0/x-backup-repositories`. Opens the repository at `url`, or creates one there. */
+export interface BackupRepositoriesPost extends BackupRepositoryPut {
+  name: string;
+  /** As restic takes it: an absolute path, or `s3:…`, `sftp:…`, `rest:…` and the other back ends. */
+  url: string;
+}
+
+/** Only administrators see more than `name` and `description`; the other fields are empty for everybody else. */
+export interface BackupRepository {
+  name: string;
+  description: string;
+  url: string;
+  config: ConfigMap;
+  /** The names of the secrets that are set. */
+  secret_names: string[];
+  /** What the last verification found wrong. Empty: nothing. */
+  damage: string;
+  used_by: string[];
+}
+
+/** `server` is the control plane: the database, the certificates and the settings of the members. */
+export type BackupSubjectType = 'container' | 'virtual-machine' | 'custom' | 'server';
+
+/**
+ * `GET /1.0/x-backup-repositories/{name}/backups` lists these, oldest first, with or without `recursion`. It takes `project` or
+ * `all-projects=true`, and narrows by `name`, `pool` and `type` (`instance`, `custom` or `server`).
+ */
+export interface RepositoryBackup {
+  /** The ID of restic's snapshot. Routes accept its first 8 or more digits. */
+  id: string;
+  type: BackupSubjectType;
+  /** Empty for the type `server`, as are `name` and `pool`. */
+  project: string;
+  name: string;
+  pool: string;
+  /** The member that made it. */
+  location: string;
+  /** The moment that it shows. */
+  created_at: string;
+  /** Of the files or the disk. */
+  size: number;
+  /** Of files: the bytes that it added to the repository. Of disks: the bytes of its new blocks, before compression. */
+  added: number;
+}
+
+/** `POST /1.0/x-backup-repositories/{name}/backups`. An operation, with {@link BackupProgress}, and at the end `backup`: the new backup. */
+export interface RepositoryBackupsPost {
+  /** `instance` (also when empty), `custom` or `server`. */
+  type: string;
+  name: string;
+  /** Of a custom volume. */
+  pool: string;
+  /** Reads everything, not only what has changed. */
+  full: boolean;
+}
+
+/**
+ * `POST /1.0/x-backup-repositories/{name}/backups/{id}/restore`. An operation, with {@link BackupProgress}. It creates the instance or
+ * volume in the `project` of the request, on the member `target`.
+ *
+ * Beside it: `DELETE …/backups/{id}` is an operation, and `GET …/backups/{id}/files?path=/etc/hosts` sends a file, or a directory as a tar
+ * archive (`X-Incus-Type: directory`).
+ */
+export interface RepositoryBackupRestorePost {
+  /** Empty: as in the backup. */
+  name: string;
+  pool: string;
+}
+
+/** In the metadata of the operations. */
+export interface BackupProgress {
+  /** For people, as in Incus' other `…_progress` fields. */
+  backup_progress: string;
+}
+
+/**
+ * `POST /1.0/x-backup-repositories/{name}/verify`. An operation whose metadata has `checks` at the end. It fails if one of them did.
+ * `POST …/prune`, without a body, is the operation that applies `backups.keep` and frees the space.
+ */
+export interface BackupRepositoryVerifyPost {
+  /** Also restores the latest backup of each instance of the request's project into a scratch instance, starts it and deletes it. */
+  restore: boolean;
+  /** Only this instance is restored. */
+  name: string;
+  /** Lets restic drop damaged data, so that the next backups store it again. */
+  repair: boolean;
+}
+
+export interface BackupCheck {
+  /** `repository`: all data is read. `backup`: a backup that cannot be read. `source`: a disk against its backup. `restore`: a trial. */
+  kind: 'repository' | 'backup' | 'source' | 'restore';
+  /** For people, such as `default/web`. */
+  subject: string;
+  /** Empty: it passed. */
+  error: string;
+}
+
+/**
+ * `GET /1.0/x-backup-jobs`, with `project` or `all-projects=true`: what has a schedule or was backed up, and how that went. It reads only
+ * the database. Times that have not come are empty.
+ */
+export interface BackupJob {
+  repository: string;
+  /** `prune` and `verify` are jobs of the repository. They and `server` are listed for administrators, with `all-projects`. */
+  type: BackupSubjectType | 'prune' | 'verify';
+  project: string;
+  name: string;
+  pool: string;
+  location: string;
+  schedule: string;
+  /** `overdue`: a scheduled backup has not succeeded when the one after it is due, or a day later. */
+  status: 'waiting' | 'running' | 'succeeded' | 'failed' | 'overdue';
+  succeeded_at: string;
+  failed_at: string;
+  /** Of the last attempt. */
+  error: string;
+  next_at: string;
+}

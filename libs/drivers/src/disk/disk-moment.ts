@@ -1,0 +1,16 @@
+/** Bytes from `start` to before `end`. */
+export interface ByteRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+/** A disk as it was at one instant. Ranges ascend and do not overlap. */
+export interface DiskMoment {
+  readonly bytes: number;
+  /** Every range that may differ from the earlier moment, which had the same size. Undefined: not known for certain. */
+  readonly changed: (() => AsyncIterable<ByteRange>) | undefined;
+  /** The ranges that may hold other bytes than zeros. */
+  data(): AsyncIterable<ByteRange>;
+  /** Up to 32 MiB. Calls may overlap. */
+  read(at: number, length: number): Promise<Buffer>;
+}
