@@ -1,5 +1,14 @@
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from './specs.js';
 
+/** A copy of a volume at one instant. It has no name, does not depend on the volume, and a crash leaves nothing of it. */
+export interface Capture {
+  /** Laid out like the volume's directory. */
+  readonly path: string;
+  /** The file or device of its disk; undefined for a volume without one. */
+  readonly disk: string | undefined;
+  release(): Promise<void>;
+}
+
 /** The snapshots of the volumes in the pools of one driver. */
 export interface Snapshots {
   /** The directory that has a subdirectory for each snapshot of the volume. It exists while there are snapshots. */
@@ -17,6 +26,8 @@ export interface Snapshots {
   create(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal, source?: CopySource | Fill): Promise<void>;
   /** Whether {@link create} captures all files of a volume at one instant, so that the instance need not be frozen. */
   areAtomic(pool: PoolSpec): Promise<boolean>;
+  /** As {@link create}, for reading. @returns Undefined where that would copy the data: on `dir` and thick `lvm`. */
+  capture(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Capture | undefined>;
   rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void>;
   /** Lets `work` change the files of a snapshot. `lxd-to-incus` corrects their owners this way. Safe to repeat. */
   rewrite(pool: PoolSpec, snapshot: SnapshotRef, work: (directory: string) => Promise<void>): Promise<void>;

@@ -29,6 +29,10 @@ export class FakeSnapshots implements Snapshots {
     return Promise.resolve(false);
   }
 
+  capture(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     await this.steps.run('renameSnapshot');
     await rename(snapshotPath(pool, from), snapshotPath(pool, { ...from, snapshot: newName }));

@@ -1,8 +1,9 @@
 import { chmod, mkdir, readdir } from 'node:fs/promises';
 import { ifPresent } from '../../host/if-present.js';
-import type { Snapshots } from '../contract/snapshots.js';
+import { diskIn } from '../../disk/disk-file.js';
+import type { Capture, Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
-import { alreadyThere, snapshotPath, snapshotsPath } from '../layout/volume-layout.js';
+import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, removeIfEmpty } from './tree-paths.js';
@@ -61,6 +62,23 @@ export class TreeSnapshots implements Snapshots {
 
   async areAtomic(pool: PoolSpec): Promise<boolean> {
     return (await this.parts.pools.trees(pool)).snapshotsAtomically === true;
+  }
+
+  async capture(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Capture | undefined> {
+    const trees = await this.parts.pools.trees(pool);
+    if (!trees.clonesAtOnce) return undefined;
+    const [source, path] = [volumePath(pool, volume), this.parts.pools.stagingPath(pool, 'capture')];
+    const release = (): Promise<void> => trees.discard(path);
+    try {
+      await trees.activate?.(source);
+      await trees.reach(source);
+      await trees.clone(source, path, signal);
+      const hasDisk = volume.type === 'virtual-machine' || (volume.content ?? 'filesystem') !== 'filesystem';
+      return { path, disk: hasDisk ? await diskIn(path) : undefined, release };
+    } catch (error) {
+      await release();
+      throw error;
+    }
   }
 
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
