@@ -13,6 +13,7 @@ export const COMMANDS: readonly LazyCommand[] = [
     short: 'Manage authorization groups, roles, logins and API tokens',
     load: async () => (await import('./auth/auth.js')).auth,
   },
+  { name: 'backup', short: 'Manage backups in restic repositories', load: async () => (await import('./backup/backup.js')).backup },
   { name: 'cluster', short: 'Manage cluster members', load: async () => (await import('./cluster/cluster.js')).cluster },
   {
     name: 'completion',

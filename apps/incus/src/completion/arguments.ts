@@ -5,7 +5,7 @@ import type { Cli } from '../cli/cli.js';
 import type { Command } from '../cli/command.js';
 import type { AnyFlag } from '../cli/flags.js';
 import type { Configured } from './names.js';
-import { get, imageNames, kindOf, listedNames, listUrl } from './names.js';
+import { backupNames, customVolumeNames, get, imageNames, kindOf, listedNames, listUrl } from './names.js';
 import type { Completion, Suggestion } from './suggestion.js';
 import { NOTHING, only } from './suggestion.js';
 import type { Part, UsageWord } from './usage-words.js';
@@ -67,6 +67,7 @@ export async function argumentSuggestions(cli: Cli, path: readonly Command[], ar
 export async function flagValueSuggestions(cli: Cli, name: string, flag: AnyFlag): Promise<Completion> {
   const choices = /\(([\w-]+(?:\|[\w-]+)+)\)/.exec(flag.help)?.[1]?.split('|');
   if (choices !== undefined) return only(texts(choices));
+  if (name === 'volume') return only(await customVolumeNames(await cli.server(cli.config.defaultRemote)));
   const url = listUrl(FLAG_KINDS[name] ?? '', new Map());
   if (url === undefined) return { suggestions: [], takesFiles: flag.kind === 'text' };
   return only(await listedNames(await cli.server(cli.config.defaultRemote), url));
@@ -138,6 +139,9 @@ class ArgumentLine {
     if (kind === 'key') return only(texts(await this.keys()));
     if (kind === 'device') return only(texts(Object.keys((await this.devices()) ?? {})));
     if (kind === 'driver') return only(await storageDrivers(await this.client()));
+    const repository = this.named.get('repository');
+    if (repository !== undefined && (kind === 'id' || kind === 'name'))
+      return only(await backupNames(await this.client(), repository, kind));
     const url = listUrl(kind, this.named);
     if (url === undefined) return NOTHING;
     const names = await listedNames(await this.client(), url);

@@ -1,3 +1,4 @@
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Image } from '@incus/api/images/image.js';
 import type { CallOptions, IncusClient } from '@incus/client/incus-client.js';
@@ -56,6 +57,7 @@ const LISTS: Readonly<Record<string, readonly string[]>> = {
   certificate: ['/1.0/certificates'],
   operation: ['/1.0/operations'],
   warning: ['/1.0/warnings'],
+  repository: ['/1.0/x-backup-repositories'],
 };
 
 /** A server that does not answer must not keep the shell from its prompt. */
@@ -99,6 +101,24 @@ export async function imageNames(client: IncusClient): Promise<Suggestion[]> {
     const names = aliases.length > 0 ? aliases.map((alias) => alias.name) : [fingerprint.slice(0, SHORT_FINGERPRINT)];
     return names.map((text) => ({ text, about: properties['description'] }));
   });
+}
+
+/** The short IDs of the backups in a repository, or the instances that have backups there. */
+export async function backupNames(client: IncusClient, repository: string, kind: 'id' | 'name'): Promise<Suggestion[]> {
+  const query = { type: kind === 'name' ? 'instance' : undefined };
+  const backups = await get<RepositoryBackup[]>(client, `/1.0/x-backup-repositories/${encodeURIComponent(repository)}/backups`, { query });
+  if (kind === 'id') return backups.map(({ id, name, created_at: time }) => ({ text: id.slice(0, 8), about: `${name} ${time}`.trim() }));
+  return [...new Set(backups.map(({ name }) => name))].map((text) => ({ text }));
+}
+
+/** The custom volumes of all pools, as `POOL/NAME`. */
+export async function customVolumeNames(client: IncusClient): Promise<Suggestion[]> {
+  const pools = await listedNames(client, '/1.0/storage-pools');
+  const names = pools.map(async ({ text: pool }) => {
+    const volumes = await listedNames(client, `/1.0/storage-pools/${encodeURIComponent(pool)}/volumes/custom`);
+    return volumes.filter(({ text }) => !text.includes('/')).map(({ text }) => ({ text: `${pool}/${text}` }));
+  });
+  return (await Promise.all(names)).flat();
 }
 
 /** What instances, profiles and all else with a configuration have in common. */

@@ -11,9 +11,20 @@ const QUOTED = /[^\S\n]*(?:"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)')[^\S\n]*(
 const BARE = /(?![^\S\n]*["'])[^\n]*/y;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '\\': '\\', '"': '"', $: '$' };
 
-/** Reads an environment file with the quotes, blanks, comments and `export` of Compose. Variables in values are not expanded. */
-export function readEnvironmentFile(file: string): [name: string, value: string][] {
-  const text = decodeText(contentOf(file), file).replace(/\r\n?/g, '\n');
+export const readEnvironmentFile = (file: string): [name: string, value: string][] =>
+  parseEnvironment(decodeText(contentOf(file), file), file, { needsValues: false });
+
+/**
+ * Reads an environment file with the quotes, blanks, comments and `export` of Compose. Variables in values are not expanded.
+ *
+ * @param options `needsValues` refuses a name alone, which otherwise has an empty value.
+ */
+export function parseEnvironment(
+  content: string,
+  file: string,
+  options: { readonly needsValues: boolean },
+): [name: string, value: string][] {
+  const text = content.replace(/\r\n?/g, '\n');
   let at = 0;
   const take = (pattern: RegExp): RegExpExecArray | undefined => {
     pattern.lastIndex = at;
@@ -33,6 +44,7 @@ export function readEnvironmentFile(file: string): [name: string, value: string]
   const variables: [string, string][] = [];
   for (take(IGNORED); at < text.length; take(IGNORED)) {
     const [, name = '', separator] = take(NAME) ?? fail('expected NAME=VALUE');
+    if (separator === undefined && options.needsValues) fail('expected NAME=VALUE');
     variables.push([name, separator === undefined ? '' : value(name)]);
   }
   return variables;

@@ -2,7 +2,7 @@ import { timeZoneOf, windowsZone } from './time-zone.js';
 import type { TimeZone } from './zone-rule.js';
 
 let ownZone: TimeZone | undefined;
-const localZone = (): TimeZone => (ownZone ??= process.platform === 'win32' ? windowsZone : timeZoneOf(process.env['TZ']));
+export const localZone = (): TimeZone => (ownZone ??= process.platform === 'win32' ? windowsZone : timeZoneOf(process.env['TZ']));
 
 /** `2006/01/02 15:04 MST`, the layout of every table. */
 export function localDate(time: string, zone: TimeZone = localZone()): string {

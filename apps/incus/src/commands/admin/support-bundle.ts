@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs';
 import { command } from '../../cli/command.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
-import { download, isStandardOutput } from '../transfer/backup-file.js';
+import { download } from '../transfer/backup-file.js';
+import { isStandardOutput } from '../transfer/save-reply.js';
 
 export const supportBundle = command({
   name: 'support-bundle',

@@ -12,7 +12,7 @@ import { splitOnce } from '../../input/key-values.js';
 import { Progress } from '../../output/progress.js';
 import { printRaw } from '../../output/stdio.js';
 import { transferProgress } from '../../output/transfer-progress.js';
-import { isStandardOutput } from '../transfer/backup-file.js';
+import { isStandardOutput } from '../transfer/save-reply.js';
 import { resolveAlias } from './reference.js';
 
 const isDirectory = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;

@@ -24,6 +24,8 @@ export interface ObjectKind {
   readonly words: 1 | 2 | 3;
   /** What to say when the second or third argument is empty. */
   readonly emptyWords?: readonly string[];
+  /** The API extension that the server must have. */
+  readonly extension?: string;
   /** Record of the whole object, and of what may be written back. */
   readonly shape: ShapeName;
   readonly putShape: ShapeName;
@@ -57,6 +59,7 @@ export async function locate(kind: ObjectKind, cli: Cli, args: readonly string[]
   const names = [name, ...args.slice(1, kind.words)];
   const empty = names.indexOf('');
   if (empty > 0 && kind.emptyWords !== undefined) throw new Error(kind.emptyWords[empty - 1]);
+  if (kind.extension !== undefined) await client.requireExtension(kind.extension);
   return { client: target === '' ? client : client.useTarget(target), remote, names, url: kind.url(names) };
 }
 

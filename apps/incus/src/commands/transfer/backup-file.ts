@@ -10,9 +10,8 @@ import { Progress } from '../../output/progress.js';
 import { printRaw, printWarning } from '../../output/stdio.js';
 import { systemErrorText } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
+import { isStandardOutput } from './save-reply.js';
 
-/** Whether an archive goes to standard output, where nothing else may be printed then. */
-export const isStandardOutput = (file: string): boolean => ['-', '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'].includes(file);
 export const isStandardInput = (file: string): boolean => ['-', '/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'].includes(file);
 
 /** Saves what a URL serves, in a file that only its owner may read, or on standard output. A partial file is removed. */

@@ -1,0 +1,14 @@
+import { group } from '../../cli/command.js';
+import { create } from './create.js';
+import { file } from './file.js';
+import { list } from './list.js';
+import { prune, remove, verify } from './maintenance.js';
+import { repository } from './repository.js';
+import { restore } from './restore.js';
+import { status } from './status.js';
+
+export const backup = group({
+  name: 'backup',
+  short: 'Manage backups in restic repositories',
+  commands: [create, file, list, prune, remove, repository, restore, status, verify],
+});

@@ -1,0 +1,62 @@
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { FlagValues } from '../../cli/flags.js';
+import { textFlag } from '../../cli/flags.js';
+import { endOfTime } from '../../input/local-time.js';
+import { localDate } from '../../output/dates.js';
+import { quoted } from '../../output/go-text.js';
+import type { Located } from '../objects/kind.js';
+import type { Subject } from './subject.js';
+import { shortId, subjectText } from './subject.js';
+
+export const CHOICE_FLAGS = {
+  at: textFlag('Use the latest backup at or before this time'),
+  id: textFlag('Use the backup with this ID'),
+};
+
+export const CHOICE_HELP = `The latest backup is used unless --at or --id names a different one. --at takes local time, such as "2026-12-01 13:00",
+the form that "incus backup list" prints, or RFC 3339. A date alone means the end of that day.`;
+
+type Choice = FlagValues<typeof CHOICE_FLAGS>;
+
+/** An error lists this many backups. */
+const LISTED_MAX = 10;
+
+export function checkChoice({ at, id }: Choice): void {
+  if (at !== '' && id !== '') throw new Error('Cannot use --at and --id together');
+  if (at !== '') endOfTime(at);
+}
+
+/** Oldest first. Without a subject, all of the project. */
+export async function listBackups({ client, url }: Located, subject?: Subject, allProjects = false): Promise<RepositoryBackup[]> {
+  const query = {
+    recursion: 1,
+    type: subject?.type,
+    name: subject?.name || undefined,
+    pool: subject?.pool || undefined,
+    'all-projects': allProjects ? 'true' : undefined,
+  };
+  return (await client.get<RepositoryBackup[]>(`${url}/backups`, { query })).value;
+}
+
+/** @throws Error that lists the backups that exist, if none is the wanted one */
+export async function chooseBackup(repository: Located, subject: Subject, { at, id }: Choice): Promise<RepositoryBackup> {
+  const backups = await listBackups(repository, subject);
+  const none = `Repository ${quoted(repository.names[0]!)} has no backup of ${subjectText(subject)}`;
+  if (backups.length === 0) throw new Error(`${none} in project ${quoted(repository.client.project || 'default')}`);
+  if (id !== '') {
+    const [found, other] = backups.filter((backup) => backup.id.startsWith(id));
+    if (found === undefined) throw new Error(`${none} with the ID ${quoted(id)}. ${listed('latest', backups, backups.slice(-LISTED_MAX))}`);
+    if (other !== undefined) throw new Error(`Several backups have an ID that starts with ${quoted(id)}. Give more digits`);
+    return found;
+  }
+  const endMs = at === '' ? Infinity : endOfTime(at);
+  const found = backups.findLast((backup) => Date.parse(backup.created_at) <= endMs);
+  if (found === undefined)
+    throw new Error(`${none} at or before ${quoted(at)}. ${listed('oldest', backups, backups.slice(0, LISTED_MAX))}`);
+  return found;
+}
+
+function listed(which: string, all: readonly RepositoryBackup[], shown: readonly RepositoryBackup[]): string {
+  const heading = shown.length === all.length ? 'It has:' : `The ${which} ${shown.length} of ${all.length} are:`;
+  return [heading, ...shown.map((backup) => `  ${shortId(backup)}  ${localDate(backup.created_at)}`)].join('\n');
+}

@@ -1,0 +1,39 @@
+import type { RepositoryBackup, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, textFlag } from '../../cli/flags.js';
+import { runOperation } from '../../cli/wait.js';
+import { Progress } from '../../output/progress.js';
+import { binarySize } from '../../output/sizes.js';
+import { printLine } from '../../output/stdio.js';
+import { locate } from '../objects/kind.js';
+import { REPOSITORY } from './repository-kind.js';
+import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
+
+export const create = command({
+  name: 'create',
+  usage: `${REPOSITORY.usage} [<instance>]`,
+  short: 'Back up an instance, a custom volume or the server',
+  example: `incus backup create offsite web
+incus backup create offsite --volume default/data
+incus backup create offsite --server`,
+  arity: [1, 2],
+  flags: {
+    volume: volumeFlag,
+    server: boolFlag('Back up the database, the certificates and the settings of the members'),
+    full: boolFlag('Read all data, not only what has changed'),
+    target: textFlag('Cluster member that has the volume'),
+  },
+  async run({ cli, args, flags }) {
+    const subject = subjectOf(args[1], flags);
+    if (subject === undefined) throw new Error('Name an instance, or use --volume or --server');
+    if (flags.target !== '' && subject.type !== 'custom') throw new Error('--target can only be used with --volume');
+    const { client, url } = await locate(REPOSITORY, cli, args, flags.target);
+    const body: RepositoryBackupsPost = { ...subject, full: flags.full };
+    const done = await runOperation(client, Progress.timed(cli.quiet, 'Backing up'), { method: 'POST', url: `${url}/backups`, body });
+    if (cli.quiet) return;
+    const backup = done.metadata?.['backup'] as RepositoryBackup;
+    printLine(
+      `Backup ${shortId(backup)} of ${subjectText(subject)} created: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`,
+    );
+  },
+});

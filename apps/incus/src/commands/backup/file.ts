@@ -1,0 +1,57 @@
+import { statSync } from 'node:fs';
+import { join, posix, sep } from 'node:path';
+import { path } from '@incus/client/incus-client.js';
+import { command, group } from '../../cli/command.js';
+import { quoted } from '../../output/go-text.js';
+import { Progress } from '../../output/progress.js';
+import { printLine } from '../../output/stdio.js';
+import { locate } from '../objects/kind.js';
+import { isStandardOutput, saveReply } from '../transfer/save-reply.js';
+import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
+import { REPOSITORY } from './repository-kind.js';
+import { subjectOf, volumeFlag } from './subject.js';
+
+const pull = command({
+  name: 'pull',
+  usage: `${REPOSITORY.usage} [<name>] <file> <target path>`,
+  short: 'Pull a file or directory from a backup',
+  long: `Pull a file or directory from a backup
+
+The target is a file, a directory, or "-" for standard output. A directory in the backup arrives as a tar archive.
+Only you may read a new file.
+
+${CHOICE_HELP}`,
+  example: `incus backup file pull offsite web /etc/hosts .
+    Save ./hosts
+
+incus backup file pull offsite --volume default/data /photos . --at 2026-12-01
+    Save ./photos.tar`,
+  flags: { ...CHOICE_FLAGS, volume: volumeFlag },
+  check: checkChoice,
+  async run({ cli, args, flags, wrongCount }) {
+    const isVolume = flags.volume !== '';
+    if (isVolume ? wrongCount(3, 3) : wrongCount(4, 4)) return;
+    const subject = subjectOf(isVolume ? undefined : args[1], flags)!;
+    const source = posix.resolve('/', args.at(-2)!);
+    const target = args.at(-1)!;
+    const intoDirectory = isDirectory(target);
+    const repository = await locate(REPOSITORY, cli, args);
+    const backup = await chooseBackup(repository, subject, flags);
+    const reply = await repository.client.stream('GET', repository.url + path`/backups/${backup.id}/files`, { query: { path: source } });
+    const isArchive = reply.headers['x-incus-type'] === 'directory';
+    const file = intoDirectory ? join(target, `${posix.basename(source) || subject.name}${isArchive ? '.tar' : ''}`) : target;
+    const quiet = cli.quiet || isStandardOutput(file);
+    await saveReply(reply, file, new Progress(quiet, (state) => `Pulling ${source}: ${state}`));
+    if (isArchive && !quiet) printLine(`Directory ${source} saved as the tar archive ${file}`);
+  },
+});
+
+function isDirectory(target: string): boolean {
+  if (target === '') throw new Error('Missing target path');
+  if (isStandardOutput(target)) return false;
+  const stats = statSync(target, { throwIfNoEntry: false });
+  if (stats === undefined && (target.endsWith('/') || target.endsWith(sep))) throw new Error(`Directory ${quoted(target)} does not exist`);
+  return stats?.isDirectory() ?? false;
+}
+
+export const file = group({ name: 'file', short: 'Read files in backups', commands: [pull] });

@@ -1,0 +1,66 @@
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
+import type { Column } from '../../output/columns.js';
+import { parseColumns, rowsOf } from '../../output/columns.js';
+import { localDate } from '../../output/dates.js';
+import { checkListFormat, printListing } from '../../output/render.js';
+import { binarySize } from '../../output/sizes.js';
+import { locate } from '../objects/kind.js';
+import { listBackups } from './choice.js';
+import { REPOSITORY } from './repository-kind.js';
+import { nameText, shortId, subjectOf, volumeFlag } from './subject.js';
+
+const DEFAULT_COLUMNS = 'intTsa';
+const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
+  i: { name: 'ID', show: shortId },
+  I: { name: 'ID', show: (it) => it.id },
+  e: { name: 'PROJECT', show: (it) => it.project },
+  n: { name: 'NAME', show: nameText },
+  t: { name: 'TYPE', show: (it) => it.type },
+  T: { name: 'TAKEN AT', show: (it) => localDate(it.created_at) },
+  s: { name: 'SIZE', show: (it) => binarySize(it.size) },
+  a: { name: 'ADDED', show: (it) => binarySize(it.added) },
+  L: { name: 'LOCATION', show: (it) => it.location },
+};
+
+export const list = command({
+  name: 'list',
+  aliases: ['ls'],
+  usage: `${REPOSITORY.usage} [<name>]`,
+  short: 'List the backups in a repository',
+  long: `List the backups in a repository
+
+The oldest comes first. With a name, only the backups of that instance are listed.
+
+Default column layout: ${DEFAULT_COLUMNS}
+
+Columns (-c):
+  i - Short ID
+  I - Full ID
+  e - Project
+  n - Name
+  t - Type
+  T - Taken at
+  s - Size
+  a - Bytes that the backup added to the repository
+  L - Cluster member that made it`,
+  arity: [1, 2],
+  flags: {
+    volume: volumeFlag,
+    server: boolFlag('List the backups of the server itself'),
+    'all-projects': boolFlag('List the backups of all projects'),
+    columns: columnsFlag(DEFAULT_COLUMNS),
+    format: formatFlag(),
+  },
+  check: (flags) => checkListFormat(flags.format),
+  async run({ cli, args, flags, given }) {
+    const allProjects = flags['all-projects'];
+    if (cli.flags.project !== '' && allProjects) throw new Error("Can't specify --project with --all-projects");
+    const subject = subjectOf(args[1], flags);
+    const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
+    const backups = await listBackups(await locate(REPOSITORY, cli, args), subject, allProjects);
+    const header = columns.map((column) => column.name);
+    printListing(flags.format, { header, rows: rowsOf(columns, backups), raw: backups, type: '[]RepositoryBackup' });
+  },
+});

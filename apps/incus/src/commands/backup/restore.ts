@@ -1,0 +1,50 @@
+import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
+import { path } from '@incus/client/incus-client.js';
+import { command } from '../../cli/command.js';
+import { textFlag } from '../../cli/flags.js';
+import { runOperation } from '../../cli/wait.js';
+import { localDate } from '../../output/dates.js';
+import { Progress } from '../../output/progress.js';
+import { printLine } from '../../output/stdio.js';
+import { locate } from '../objects/kind.js';
+import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
+import { REPOSITORY } from './repository-kind.js';
+import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
+
+export const restore = command({
+  name: 'restore',
+  usage: `${REPOSITORY.usage} [<name>] [<new name>]`,
+  short: 'Create an instance or a custom volume from a backup',
+  long: `Create an instance or a custom volume from a backup
+
+${CHOICE_HELP}`,
+  example: `incus backup restore offsite web
+    Restore the latest backup of the deleted instance web
+
+incus backup restore offsite web web-again --at "2026-12-01 13:00"
+    Restore an earlier state beside the instance
+
+incus backup restore offsite --volume default/data data-again
+    Restore a custom volume under a new name`,
+  flags: {
+    ...CHOICE_FLAGS,
+    volume: volumeFlag,
+    storage: textFlag('Storage pool to restore to', { short: 's' }),
+    target: textFlag('Cluster member to restore to'),
+    'target-project': textFlag('Project to restore to'),
+  },
+  check: checkChoice,
+  async run({ cli, args, flags, wrongCount }) {
+    const isVolume = flags.volume !== '';
+    if (isVolume ? wrongCount(1, 2) : wrongCount(2, 3)) return;
+    const subject = subjectOf(isVolume ? undefined : args[1], flags)!;
+    const repository = await locate(REPOSITORY, cli, args);
+    const backup = await chooseBackup(repository, subject, flags);
+    const client = repository.client.useProject(flags['target-project'] || repository.client.project).useTarget(flags.target);
+    const body: RepositoryBackupRestorePost = { name: args[isVolume ? 1 : 2] ?? '', pool: flags.storage };
+    const url = repository.url + path`/backups/${backup.id}/restore`;
+    await runOperation(client, Progress.timed(cli.quiet, 'Restoring'), { method: 'POST', url, body });
+    const restored = subjectText({ type: subject.type, name: body.name || backup.name, pool: body.pool || backup.pool });
+    if (!cli.quiet) printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}`);
+  },
+});
