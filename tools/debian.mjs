@@ -1,6 +1,6 @@
 /** The Debian packages that the project needs, and how to install or unpack them. Uses only Node, because it runs before `npm ci`. */
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
@@ -231,13 +231,27 @@ export function newerQemu(cache, suite, say = console.log) {
 export function unpack(packages, { root, state, suites, architecture, withDependencies = false }, say) {
   mkdirSync(join(state, 'lists/partial'), { recursive: true });
   mkdirSync(join(state, 'debs/partial'), { recursive: true });
+  const keyring = debianKeyring(state);
+  if (keyring === undefined) {
+    say(`Could not download ${packages.join(', ')}: install ${KEYRING_PACKAGE}, which is needed to check Debian's signature`);
+    return false;
+  }
+  // The option `signed-by` would refuse a path with a space.
+  mkdirSync(join(state, 'keys'), { recursive: true });
+  copyFileSync(keyring, join(state, 'keys/debian.gpg'));
   writeFileSync(join(state, 'sources.list'), suites.map((suite) => `deb ${debianMirror()} ${suite} main\n`).join(''));
   writeFileSync(join(state, 'status'), '');
   const settings = {
     'Dir::Etc::sourcelist': join(state, 'sources.list'),
     'Dir::Etc::sourceparts': '-',
+    'Dir::Etc::trusted': join(state, 'no-keys.gpg'),
+    'Dir::Etc::trustedparts': join(state, 'keys'),
     'Dir::State::lists': join(state, 'lists'),
     'APT::Sandbox::User': 'root',
+    // Whatever the host allows for its own sources.
+    'Acquire::AllowInsecureRepositories': 'false',
+    'APT::Get::AllowUnauthenticated': 'false',
+    'Acquire::Languages': 'none',
     ...(architecture === undefined ? {} : { 'APT::Architecture': architecture, 'APT::Architectures': architecture }),
     // Where nothing counts as installed, apt fetches every dependency, libc included.
     ...(withDependencies
@@ -247,7 +261,7 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
   const options = Object.entries(settings).flatMap(([key, value]) => ['-o', `${key}=${value}`]);
   /** @param {readonly string[]} args */
   const get = (args) => spawnSync('apt-get', [...options, '-q', ...args], { cwd: join(state, 'debs'), encoding: 'utf8' });
-  get(['update']);
+  const update = get(['update']);
   for (const name of packages) {
     const result = get([
       ...(withDependencies ? ['install', '--download-only', '--no-install-recommends', '-y'] : ['download']),
@@ -256,7 +270,9 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
       name,
     ]);
     if (result.status !== 0) {
-      say(`Could not download the stock packages: ${result.stderr.trim().split('\n').at(-1)}`);
+      // After a failed update, apt only says that it does not know the suite.
+      const cause = /^(E:|W: Failed).*/m.exec(update.stderr)?.[0] ?? result.stderr.trim().split('\n').at(-1);
+      say(`Could not download ${name}: ${cause}`);
       rmSync(root, { recursive: true, force: true });
       return false;
     }
@@ -266,6 +282,22 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
   const isWanted = (name) => name.endsWith('.deb') && (withDependencies || packages.includes(name.replace(/_.*/, '')));
   for (const deb of readdirSync(join(state, 'debs')).filter(isWanted)) spawnSync('dpkg-deb', ['-x', join(state, 'debs', deb), root]);
   return true;
+}
+
+const KEYRING_PACKAGE = 'debian-archive-keyring';
+
+/**
+ * The file with Debian's signing keys. Ubuntu does not install it, but has it in a package, which its own keys sign.
+ * @param {string} state
+ */
+function debianKeyring(state) {
+  const path = `/usr/share/keyrings/${KEYRING_PACKAGE}.gpg`;
+  if (existsSync(path)) return path;
+  const directory = join(state, 'keyring');
+  mkdirSync(directory, { recursive: true });
+  spawnSync('apt-get', ['-o', 'APT::Sandbox::User=root', '-q', 'download', KEYRING_PACKAGE], { cwd: directory });
+  for (const deb of listFiles(directory).filter((file) => file.endsWith('.deb'))) spawnSync('dpkg-deb', ['-x', deb, directory]);
+  return existsSync(join(directory, path)) ? join(directory, path) : undefined;
 }
 
 /** @param {string} root */

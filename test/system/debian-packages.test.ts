@@ -120,6 +120,8 @@ async function startDaemon(): Promise<ChildProcess> {
     expect(ok('getent', 'group', 'incus-admin')).toMatch(/^incus-admin:/);
     for (const file of ['/etc/subuid', '/etc/subgid']) expect(ok('cat', file)).toBe('root:1000000:1000000000\n');
     expect(ok('dpkg', '--verify', 'incus-ts', 'incus-ts-client', 'incus-ts-node')).toBe('');
+    expect(ok('/usr/lib/incus-ts/restic', 'version')).toMatch(/^restic /);
+    expect(ok('cat', '/usr/share/doc/incus-ts/restic.txt')).toContain('Redistribution and use');
     expect(ok('bash', '-c', '. /usr/share/bash-completion/completions/incus; complete -p incus')).toContain('incus');
     expect(isThere('/etc/systemd/system/multi-user.target.wants/incusd.service')).toBe(true);
     expect(run('systemd-analyze', 'verify', '/lib/systemd/system/incusd.service').output).not.toMatch(/incusd\.service:\d+|not executable/);

@@ -23,6 +23,7 @@ import {
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { RESTIC, RESTIC_COPYRIGHT, RESTIC_MIN } from '../restic.mjs';
 import { thirdParties } from './licences.mjs';
 import { root } from './place.mjs';
 
@@ -140,9 +141,10 @@ const PACKAGES = {
       nodeDependency,
       `incus-ts-client (= ${version})`,
       ...DAEMON_DEPENDENCIES.map((wanted) => (OF_SERVERS.test(wanted) ? `${wanted} | ${WITNESS_PACKAGE}` : wanted)),
+      ...(existsSync(RESTIC) ? [] : [`restic (>= ${RESTIC_MIN}) | ${WITNESS_PACKAGE}`]),
     ],
     fields: {
-      Recommends: 'lxcfs, btrfs-progs',
+      Recommends: 'lxcfs, btrfs-progs, openssh-client',
       Suggests: 'qemu-system-x86, qemu-utils, ovmf, genisoimage, swtpm, incus-agent',
       Conflicts: 'incus, incus-base',
       // The others have a command "lxd-to-incus", too.
@@ -172,6 +174,10 @@ const PACKAGES = {
       stage.add('bin/lxd-to-incus', `${HOME}/bin/lxd-to-incus`, 0o755);
       stage.link('../lib/incus-ts/bin/lxd-to-incus', 'usr/bin/lxd-to-incus');
       stage.add('.build/native/incus-sidecar', `${HOME}/incus-sidecar`, 0o755);
+      if (existsSync(RESTIC)) {
+        stage.add(RESTIC, `${HOME}/restic`, 0o755);
+        stage.add(RESTIC_COPYRIGHT, 'usr/share/doc/incus-ts/restic.txt');
+      }
       for (const [name, wanted] of Object.entries(ADDONS)) stage.addModule(name, wanted);
       for (const unit of ['incusd.service', 'incusd.socket']) stage.add(`deploy/systemd/${unit}`, `lib/systemd/system/${unit}`);
       stage.add('deploy/debian/sysusers.conf', 'usr/lib/sysusers.d/incus-ts.conf');

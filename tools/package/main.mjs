@@ -14,6 +14,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { fetchRestic, RESTIC_MIN } from '../restic.mjs';
 import { commitClientBranch } from './client-branch.mjs';
 import { packClientLibrary } from './client-library.mjs';
 import { packClientExecutables, packClientNpm } from './client-program.mjs';
@@ -50,4 +51,6 @@ if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !exists
 Install micromamba or set QUICKJS=DIRECTORY, then run "npm run build" again. To pack without it, add --quickjs-optional.`);
   process.exit(1);
 }
+if (wanted.includes('incus-ts') && !fetchRestic(console.error))
+  console.error(`package: incus-ts has no restic of its own and depends on restic ${RESTIC_MIN}, which Debian 12 and Ubuntu 24.04 lack`);
 for (const name of wanted) console.log(all[name]?.());

@@ -1,7 +1,8 @@
-/** Prepares what the daemon needs: Debian packages, npm packages and a current build. */
+/** Prepares what the daemon needs: Debian packages, restic, npm packages and a current build. */
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BUILD_PACKAGES, ensurePackages, ensureSubordinateIds, RUN_PACKAGES } from '../debian.mjs';
+import { fetchRestic, isNewEnough, RESTIC_MIN } from '../restic.mjs';
 import { ROOT, run, say } from './command.mjs';
 
 /** @param {import('./place.mjs').Place} place */
@@ -10,6 +11,8 @@ export function install({ isReal }) {
     ensurePackages([...BUILD_PACKAGES, ...RUN_PACKAGES], say);
     ensureSubordinateIds(say);
   }
+  if (![process.env.INCUS_RESTIC || 'restic', 'restic'].some(isNewEnough) && !fetchRestic(say))
+    say(`Backups need restic ${RESTIC_MIN} or newer: install it, or set INCUS_RESTIC to its path. Everything else works without it`);
   const lock = readFileSync(join(ROOT, 'package-lock.json'), 'utf8');
   const stamp = join(ROOT, 'node_modules/.quickstart-lock');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === lock) return;

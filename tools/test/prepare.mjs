@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import {
   BUILD_PACKAGES,
   ensurePackages,
@@ -18,6 +18,7 @@ import {
   TEST_PACKAGES,
   VIRTUAL_MACHINE_PACKAGES,
 } from '../debian.mjs';
+import { fetchRestic, isNewEnough, RESTIC, RESTIC_MIN } from '../restic.mjs';
 import { cache, isDebianRoot, NEWER_QEMU, root } from './place.mjs';
 
 /**
@@ -30,7 +31,7 @@ const say = console.error;
 
 /** A failure does not end the run: the tests that need the result report it. @param {string[]} script */
 function make(...script) {
-  spawnSync(process.execPath, script, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] });
+  return spawnSync(process.execPath, script, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] }).status === 0;
 }
 
 /** @type {Record<string, () => Prepared | void>} */
@@ -60,6 +61,13 @@ const STEPS = {
       environment: { ...paths, INCUS_STOCK_CLIENT_70: client70 ?? '' },
       unavailable: Object.entries(wanted).flatMap(([tests, found]) => (found ? [] : [`${tests} (no packages for this host)`])),
     };
+  },
+  restic() {
+    if (fetchRestic(say)) return { environment: { PATH: `${dirname(RESTIC)}${delimiter}${process.env.PATH}` } };
+    return { unavailable: isNewEnough('restic') ? [] : [`the tests of backups (no restic ${RESTIC_MIN} or newer)`] };
+  },
+  'S3 server'() {
+    return { unavailable: make('test/fixtures/garage.mjs') ? [] : ['the tests with an S3 server (micromamba could not install Garage)'] };
   },
   // Tests run in their own network namespace and cannot reach the mirror.
   'container image'() {

@@ -145,7 +145,7 @@ export class TestRun {
       ...this.#env,
       ...FASTER_STARTS,
       ...environment,
-      ...(path === undefined ? {} : { PATH: `${path()}:${process.env.PATH}` }),
+      ...(path === undefined ? {} : { PATH: `${path()}:${this.#env.PATH}` }),
     };
     const result = await runJest({ projects, files, env, ownNetwork: !this.#fast && isDebianRoot });
     if (result.wasStuck) this.#notes.stuck.push(files.length === 1 ? files.join() : `${files.length} files of ${name}`);

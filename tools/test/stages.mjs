@@ -35,7 +35,7 @@ const check = (name, command, ...needs) => ({ name, command, needs: ['npm packag
 /** @type {(name: string, ...needs: string[]) => Stage} */
 const tests = (name, ...needs) => ({ name, projects: [name], needs: ['npm packages', 'build', ...needs] });
 /** @type {(name: string, ...needs: string[]) => Stage} */
-const hostTests = (name, ...needs) => ({ ...tests(name, 'types', 'container image', 'VM image', ...needs), needsRoot: true });
+const hostTests = (name, ...needs) => ({ ...tests(name, 'types', 'restic', 'container image', 'VM image', ...needs), needsRoot: true });
 /** @type {(...args: string[]) => string[]} */
 const script = (...args) => ['npm', 'run', '--silent', ...args];
 
@@ -45,6 +45,8 @@ export const STAGES = [
   preparation('npm packages', 'compilers'),
   preparation('Debian packages', 'compilers'),
   preparation('stock programs', 'Debian packages'),
+  preparation('restic', 'Debian packages'),
+  preparation('S3 server'),
   preparation('container image', 'Debian packages'),
   preparation('VM image', 'stock programs'),
   preparation('Debian hosts', 'container image', 'npm packages'),
@@ -62,15 +64,15 @@ export const STAGES = [
   check('generated', script('gen', '--', '--check'), 'build'),
   check('lock file', [process.execPath, 'tools/build/complete-lock.mjs', '--check']),
 
-  { ...tests('unit', 'types', 'stock programs'), sharesProcesses: true, fast: true },
+  { ...tests('unit', 'types', 'stock programs', 'restic'), sharesProcesses: true, fast: true },
   // The tests from here on spend part of their time waiting. Those that only compute come last and fill the gaps.
   hostTests('installed', 'Debian hosts', 'released packages'),
   tests('conformance', 'stock programs'),
-  hostTests('system', 'released daemon'),
+  hostTests('system', 'released daemon', 'S3 server'),
   tests('simulation', 'Debian packages'),
 
   // Too slow for every change: `npm run test:release`.
-  { ...hostTests('release', 'Debian VM image', 'Ansible'), onRequest: true },
+  { ...hostTests('release', 'Debian VM image', 'Ansible', 'S3 server'), onRequest: true },
   { ...hostTests('etcd'), projects: ['system'], files: ETCD_TESTS, environment: { INCUS_TEST_LOG: 'etcd' }, onRequest: true },
   {
     ...hostTests('console'),
