@@ -32,6 +32,7 @@ import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
 import type { VmNicSpec } from '@incus/drivers/instance/spec/nic.js';
 import type { ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import { StockAgents } from '@incus/drivers/instance/qemu/agent/stock-agents.js';
+import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
@@ -67,7 +68,7 @@ const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encod
     const agents = new StockAgents({ ...paths, guestApiFolder: folder('guestapi'), agentPath: machineFiles().agents }, (name) =>
       selfSignedCertificate({ commonName: name, dnsNames: [name], usage: 'both', curve: 'prime256v1' }),
     );
-    return new QemuDriver(paths, agents);
+    return new QemuDriver(paths, agents, new ChangeRecords(folder('changes'), console.error));
   };
   const command = (...words: string[]): ExecRequest => ({
     ...{ command: words, environment: { PATH: '/bin:/usr/bin' }, user: 0, group: 0, cwd: '/', terminal: undefined },

@@ -61,6 +61,8 @@ import { HostWarnings } from './warnings/host-warnings.js';
 import { WarningsService } from './warnings/warnings.service.js';
 import { VolumeSnapshotKind } from './storage/volume-snapshots/volume-snapshot-kind.js';
 import { SnapshotScheduler } from './volumes/snapshots/snapshot-scheduler.js';
+import { ChangeRecordSweeper } from './instances/moments/change-record-sweeper.js';
+import { DiskMomentsService } from './instances/moments/disk-moments.service.js';
 import { NbdService } from './instances/nbd/nbd.service.js';
 import { nbdRoutes } from './instances/nbd/nbd.upgrade.js';
 import { ServerConfigService } from './server/server-config.service.js';
@@ -189,6 +191,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ImageRefreshService),
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
     nest.get(NbdService),
+    nest.get(DiskMomentsService),
+    nest.get(ChangeRecordSweeper),
     nest.get(EvacuationService),
     {
       start: () => rebalancer.start(),

@@ -22,6 +22,8 @@ export interface Paths {
   readonly storagePools: string;
   readonly networks: string;
   readonly devices: string;
+  /** The records of changed blocks, for backups and replication. */
+  readonly diskChanges: string;
   /** Where device files of the host are, and come and go. */
   readonly hostDevices: string;
   /** Below which `/sys`, `/dev` and `/run/udev` say what hardware there is to pass to instances; empty for the real ones. */
@@ -113,6 +115,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
       storagePools: join(dir, 'storage-pools'),
       networks: join(dir, 'networks'),
       devices: join(dir, 'devices'),
+      diskChanges: join(dir, 'disk-changes'),
       hostDevices: resolve(environment['INCUS_DEVMONITOR_DIR'] || '/dev'),
       hardware: isFake ? join(dir, 'hardware') : '',
       guestApi: join(dir, 'guestapi'),

@@ -135,6 +135,12 @@ import { BitmapsController } from './nbd/bitmaps.controller.js';
 import { BitmapsService } from './nbd/bitmaps.service.js';
 import { BlockVolumes } from './nbd/block-volumes.js';
 import { NbdService } from './nbd/nbd.service.js';
+import { DiskMoments } from '../volumes/disk-moments.port.js';
+import { ChangeRecordSweeper } from './moments/change-record-sweeper.js';
+import { DiskMomentsService } from './moments/disk-moments.service.js';
+import { MomentOpener } from './moments/moment-opener.js';
+import { MomentPlanner } from './moments/moment-plan.js';
+import { PoolDisks } from './moments/pool-disks.js';
 import { NvramController } from './nvram/nvram.controller.js';
 import { NvramService } from './nvram/nvram.service.js';
 import { Balloons } from './guest/balloons.js';
@@ -186,6 +192,12 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     BitmapsService,
     BlockVolumes,
     NbdService,
+    ChangeRecordSweeper,
+    DiskMomentsService,
+    MomentOpener,
+    MomentPlanner,
+    PoolDisks,
+    { provide: DiskMoments.token, useExisting: DiskMomentsService },
     NvramService,
     ExecService,
     InstanceFiles,
@@ -293,6 +305,7 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    DiskMoments.token,
     DiskSizes,
     InstanceAclsReconciler,
     InstanceBackupKind,

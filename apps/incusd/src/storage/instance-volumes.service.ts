@@ -206,7 +206,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       const effective = effectiveProject(view, project, 'storage.volumes');
       return getStorageVolume(view, { pool, project: effective, type: 'custom', name });
     });
-    await this.turns.requireNoNbd(volume);
+    await this.turns.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
     await driver.volumes.activate(spec, customRef(volume));
     return {
       path: driver.volumes.path(spec, customRef(volume)),

@@ -161,12 +161,13 @@ export class StorageVolumesService {
       await this.backups.removeAll(volumePlace(volume));
       await removeWithSnapshots({ driver, spec }, refOf(volume));
     };
-    await this.turns.run(volume, async () => {
+    const remove = async (): Promise<void> => {
       await this.store.read(unused);
       // An unpacked image is a cache: the pool sets it aside where it can.
       await this.foreign.check(volume, { action: 'delete', setsAside: type === 'image' });
       await (type === 'custom' ? this.notes.removal(volume, work) : work());
-    });
+    };
+    await this.turns.run(volume, remove, { urgent: 'delete' });
   }
 
   /** Which volumes of a pool belong to what the caller asked for. */

@@ -44,7 +44,7 @@ export class VolumeMoveService {
 
   /** Waits for backups that are being made: their files are named after the volume, too. */
   private exclusive(plan: VolumeMovePlan, work: () => Promise<void>): Promise<void> {
-    return this.backups.exclusive(volumeOwner(plan.from.id), () => this.turns.runBoth(plan.from, plan.to, work));
+    return this.backups.exclusive(volumeOwner(plan.from.id), () => this.turns.runBoth(plan.from, plan.to, work, { urgent: 'move' }));
   }
 
   private async moveToPool(caller: Caller, plan: VolumeMovePlan, signal: AbortSignal): Promise<void> {

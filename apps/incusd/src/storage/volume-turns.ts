@@ -1,10 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import { KeyedTurns } from '../volumes/keyed-turns.js';
-import { NbdLock } from '../volumes/nbd-lock.js';
+import { type DiskReader, NbdLock } from '../volumes/nbd-lock.js';
 import { VolumeRecovery } from './volume-recovery.js';
 
 type Turn = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>;
+
+/** How work deals with a backup or replication that reads the volume. Default: it waits briefly, and is then refused. */
+export interface ReaderPolicy {
+  /** Names the work, which interrupts the reader. */
+  readonly urgent?: string;
+  /** The work does not change the volume's disk, and runs beside the reader. */
+  readonly onlyReads?: boolean;
+}
 
 const keyOf = ({ pool, project, type, name }: Turn): string => [pool, project, type, name].join('/');
 
@@ -19,31 +27,32 @@ export class VolumeTurns {
 
   constructor(@Inject(VolumeRecovery) private readonly recovery: VolumeRecovery) {}
 
-  run<T>(volume: Turn, work: () => Promise<T>): Promise<T> {
+  run<T>(volume: Turn, work: () => Promise<T>, policy: ReaderPolicy = {}): Promise<T> {
     return this.turns.run(keyOf(volume), async () => {
-      await this.requireNoNbd(volume);
+      await this.requireNoNbd(volume, policy);
       if (volume.type === 'custom') await this.recovery.recover(volume);
       return work();
     });
   }
 
   /** Refuses all further turns until the lock is released. Called within the volume's turn. */
-  lockForNbd(volume: Turn): NbdLock {
-    const lock = new NbdLock(`Volume "${volume.name}"`);
+  lockForNbd(volume: Turn, reader?: DiskReader): NbdLock {
+    const lock = new NbdLock(`Volume "${volume.name}"`, reader);
     this.nbdLocks.set(keyOf(volume), lock);
     void lock.released.then(() => this.nbdLocks.delete(keyOf(volume)));
     return lock;
   }
 
-  /** @throws Fault `conflict` while an NBD client has the volume to itself */
-  async requireNoNbd(volume: Turn): Promise<void> {
-    await this.nbdLocks.get(keyOf(volume))?.requireReleased();
+  /** @throws Fault `conflict` while an NBD client or a reader has the volume to itself */
+  async requireNoNbd(volume: Turn, { urgent, onlyReads = false }: ReaderPolicy = {}): Promise<void> {
+    const lock = this.nbdLocks.get(keyOf(volume));
+    if (!onlyReads || lock?.reader === undefined) await lock?.requireReleased(urgent);
   }
 
   /** Always locks in the same order, to avoid a deadlock. */
-  runBoth<T>(one: Turn, other: Turn, work: () => Promise<T>): Promise<T> {
-    if (keyOf(one) === keyOf(other)) return this.run(one, work);
+  runBoth<T>(one: Turn, other: Turn, work: () => Promise<T>, policy?: ReaderPolicy): Promise<T> {
+    if (keyOf(one) === keyOf(other)) return this.run(one, work, policy);
     const [first, second] = keyOf(one) < keyOf(other) ? [one, other] : [other, one];
-    return this.run(first, () => this.run(second, work));
+    return this.run(first, () => this.run(second, work, policy), policy);
   }
 }

@@ -5,7 +5,7 @@ import { port } from '../port.js';
 export interface MomentOrder {
   /** Who follows the changes of the disk, such as `backup`. Each reader has its own record of changes. */
   readonly reader: string;
-  /** Names this moment. */
+  /** Names this moment. A reader never uses a name twice. */
   readonly mark: string;
   /** The mark of the moment that the reader has. Undefined: it has none. */
   readonly since: string | undefined;
@@ -14,9 +14,9 @@ export interface MomentOrder {
 export interface MomentsRequest {
   /** Disks on this member: the root disk of one VM and block volumes that are attached to it, or one custom block volume. */
   readonly disks: readonly (MomentOrder & { readonly volume: StorageVolumeRecord })[];
-  /** Flushes and freezes the guest's file systems for the moment, if its agent can. */
+  /** Flushes the guest's file systems before the moment, if it has an agent. They are not frozen. */
   readonly quiesce: boolean;
-  /** Called at the moment, before the guest continues: for the small files beside a disk, such as NVRAM and TPM state. */
+  /** Called right after the moment, in the instance's turn: for NVRAM and TPM state. Keep it short. The guest is not paused. */
   readonly atMoment?: () => Promise<void>;
   readonly signal: AbortSignal;
 }
@@ -26,7 +26,8 @@ export interface DiskMoments {
   /**
    * The moments, in the order of the disks, are valid until `work` ends. A later request gets the changes since these marks if `work`
    * succeeded, and in any case those since the marks in `since`: so a reader may crash, or fail, before it has stored the new mark.
-   * Must not be called in the turn of the instance or volume. Waits for other readers of the same VM.
+   * Must not be called in the turn of the instance or volume. Waits for other readers of the same VM. A stop, start, move or
+   * deletion may interrupt it: the moments then fail with a Fault `conflict`.
    */
   read<T>(request: MomentsRequest, work: (moments: readonly DiskMoment[]) => Promise<T>): Promise<T>;
   /** Stops following the changes for this reader. Safe to repeat. */

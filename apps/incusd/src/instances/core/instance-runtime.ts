@@ -5,7 +5,7 @@ import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/dri
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
-import { NbdLock } from '../../volumes/nbd-lock.js';
+import { type DiskReader, NbdLock } from '../../volumes/nbd-lock.js';
 
 interface Running {
   readonly handle: InstanceHandle;
@@ -34,6 +34,9 @@ export type Activity =
   | 'export'
   /** The daemon writes `backup.yaml` in the background. */
   | 'describe';
+
+/** These interrupt a backup or replication that reads the instance's disks, instead of being refused. */
+const URGENT: readonly Activity[] = ['start', 'restart', 'delete', 'move'];
 
 /** Most operations on an instance are shorter than this. A stop or a move may take minutes. */
 const PATIENCE_MS = 5_000;
@@ -94,7 +97,8 @@ export class InstanceRuntime {
       if (this.departed.has(id)) throw conflict('The instance has moved to another member');
       this.activities.set(id, activity);
       try {
-        if (this.nbdLocks.get(id)?.refused.includes(activity)) await this.requireNoNbd(id);
+        const held = this.nbdLocks.get(id);
+        if (held?.refused.includes(activity)) await held.lock.requireReleased(URGENT.includes(activity) ? activity : undefined);
         return await work();
       } finally {
         this.activities.delete(id);
@@ -139,16 +143,22 @@ export class InstanceRuntime {
   }
 
   /** Refuses these activities until the lock is released. Called within the instance's turn. */
-  lockForNbd({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, refused: readonly Activity[]): NbdLock {
-    const lock = new NbdLock(`Instance "${name}"`);
+  lockForNbd({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, refused: readonly Activity[], reader?: DiskReader): NbdLock {
+    const lock = new NbdLock(`Instance "${name}"`, reader);
     this.nbdLocks.set(id, { lock, refused });
     void lock.released.then(() => this.nbdLocks.delete(id));
     return lock;
   }
 
-  /** @throws Fault `conflict` while an NBD client is connected to a disk of the instance */
+  /** @throws Fault `conflict` while an NBD client or a reader has a disk of the instance */
   async requireNoNbd(id: number): Promise<void> {
     await this.nbdLocks.get(id)?.lock.requireReleased();
+  }
+
+  /** As {@link requireNoNbd}, for readers only. @param urgent See {@link NbdLock.requireReleased}. */
+  async requireNoReader(id: number, urgent?: string): Promise<void> {
+    const lock = this.nbdLocks.get(id)?.lock;
+    if (lock?.reader !== undefined) await lock.requireReleased(urgent);
   }
 
   /** Whether an activity on the instance is running or waiting. */

@@ -129,6 +129,7 @@ export class DiskSizes implements AttachedDisks {
   private async announce({ instance, device }: Attachment, directory: () => Promise<string>): Promise<boolean> {
     const driver = this.runtime.driver(instance.type);
     if (!this.runtime.isRunning(instance.id) || !watchesGuests(driver)) return true;
+    await this.runtime.requireNoReader(instance.id);
     return driver.announceDiskSize(driverRef(instance), device, await requireDisk(await directory()));
   }
 }

@@ -55,6 +55,7 @@ export class SavedMemory {
    */
   async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
     const driver = this.keeper(instance, 'stateful snapshots of containers');
+    await this.runtime.requireNoReader(instance.id);
     const spec = await runningSpec(this.runtime, this.specs, instance);
     try {
       await driver.copyState(spec, fileOf(spec), signal, copyDisks);
@@ -66,6 +67,7 @@ export class SavedMemory {
   /** Saves the state and ends the guest; the caller records the stop. On failure, also without a quorum, the guest keeps running. */
   async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const driver = this.require(instance, 'stop');
+    await this.runtime.requireNoReader(instance.id, 'stop');
     const spec = await runningSpec(this.runtime, this.specs, instance);
     await driver.saveState(spec, fileOf(spec), signal, () => this.note(instance, true));
   }

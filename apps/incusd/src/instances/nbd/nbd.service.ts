@@ -20,8 +20,8 @@ import { BlockVolumes, rootOf } from './block-volumes.js';
 import { NbdSession, noSession } from './nbd-session.js';
 
 /** Activities that are refused during a session. A running VM can always be stopped, which ends its session. */
-const REFUSED_RUNNING: readonly Activity[] = ['export', 'delete', 'rename', 'restore', 'move'];
-const REFUSED_STOPPED: readonly Activity[] = [...REFUSED_RUNNING, 'start', 'restart'];
+export const REFUSED_RUNNING: readonly Activity[] = ['export', 'delete', 'rename', 'restore', 'move'];
+export const REFUSED_STOPPED: readonly Activity[] = [...REFUSED_RUNNING, 'start', 'restart'];
 const REFUSED_WRITABLE: readonly Activity[] = [...REFUSED_STOPPED, 'snapshot'];
 
 /** A QEMU that hangs must not keep the daemon from stopping; the next daemon cleans up. */

@@ -73,7 +73,7 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
 
   /** No snapshot may be created or deleted until this ends. */
   pack(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
-    return this.turns.run(volume, () => this.packNow(volume, order));
+    return this.turns.run(volume, () => this.packNow(volume, order), { onlyReads: true });
   }
 
   private async packNow(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {

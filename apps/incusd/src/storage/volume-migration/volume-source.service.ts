@@ -69,7 +69,7 @@ export class VolumeSourceService {
       resources,
       dialled: wish.target ? dialledOperation(wish.target) : undefined,
       // No snapshot may be created or deleted until this ends.
-      send: (peer, running, signal) => this.turns.run(sent.volume, () => this.send(sent, wish, peer, running, signal)),
+      send: (peer, running, signal) => this.turns.run(sent.volume, () => this.send(sent, wish, peer, running, signal), { onlyReads: true }),
     });
   }
 

@@ -54,9 +54,9 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     return { pool, project, name, type };
   }
 
-  async exclusive<T>(volume: StorageVolumeRecord, work: (now: StorageVolumeRecord) => Promise<T>): Promise<T> {
+  async exclusive<T>(volume: StorageVolumeRecord, work: (now: StorageVolumeRecord) => Promise<T>, { onlyReads = true } = {}): Promise<T> {
     this.mounts.usable(volume.pool);
-    return this.turns.run(volume, () => work(this.store.readNow((view) => this.owner(view, volume.id))));
+    return this.turns.run(volume, () => work(this.store.readNow((view) => this.owner(view, volume.id))), { onlyReads });
   }
 
   /** Incus checks these names like pool names. We also refuse names that are invalid in a path. */

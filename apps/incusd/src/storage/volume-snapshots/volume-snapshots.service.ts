@@ -133,7 +133,7 @@ export class VolumeSnapshotsService {
     if (name.includes('/')) throw invalid('Invalid snapshot name');
     const { driver, spec } = this.mounts.usable(named.pool);
     const found = await this.store.read((view) => this.findVolume(caller, view, named));
-    await this.kind.exclusive(found, async (volume) => {
+    const restore = async (volume: StorageVolumeRecord): Promise<void> => {
       await this.store.read((view) => {
         if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
         if (findVolumeSnapshot(view, volume.id, name) === undefined) throw notFound('Snapshot not found');
@@ -154,7 +154,8 @@ export class VolumeSnapshotsService {
         const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));
       });
-    });
+    };
+    await this.kind.exclusive(found, restore, { onlyReads: false });
   }
 
   private findVolume(caller: Caller, view: View, named: NamedVolume): StorageVolumeRecord {

@@ -1,5 +1,6 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
+import type { ChangeRecords } from '../../disk/changes/change-records.js';
 import type { VmSpec } from '../spec/instance-spec.js';
 import type { NbdAccess } from '../capabilities/nbd.js';
 import type { KnownVms } from './process/known-vms.js';
@@ -10,7 +11,7 @@ import { nodeOfDevice } from './block/disk-switch.js';
 import { serveDisk } from './nbd/disk-server.js';
 import { serveSnapshot } from './nbd/snapshot-server.js';
 
-export function qemuNbdAccess(paths: QemuPaths, machines: KnownVms): NbdAccess<VmSpec> {
+export function qemuNbdAccess(paths: QemuPaths, machines: KnownVms, changes: ChangeRecords): NbdAccess<VmSpec> {
   async function diskOf(spec: VmSpec, device: string): Promise<{ readonly monitor: QmpClient; readonly node: BlockNode }> {
     const { monitor } = await machines.require(spec);
     const node = nodeOfDevice(await blockNodes(monitor), device);
@@ -19,7 +20,10 @@ export function qemuNbdAccess(paths: QemuPaths, machines: KnownVms): NbdAccess<V
   }
 
   return {
-    serveDisk: (path, isWritable) => serveDisk(paths.runDir, path, isWritable),
+    async serveDisk(path, isWritable) {
+      if (isWritable) await changes.invalidate(path);
+      return serveDisk(paths.runDir, path, isWritable);
+    },
     serveSnapshot: async (spec, exports) => serveSnapshot((await machines.require(spec)).monitor, filesOf(paths, spec.key).folder, exports),
     bitmaps: async (spec, device) => bitmapsOf((await diskOf(spec, device)).node),
     async addBitmap(spec, device, { name, granularity, disabled }) {

@@ -5,6 +5,7 @@ import type { Duplex, Readable } from 'node:stream';
 import { isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { Fault } from '@incus/base/fault.js';
+import type { ChangeRecords } from '../../disk/changes/change-records.js';
 import { ifPresent } from '../../host/if-present.js';
 import { connectToSocket } from '../../host/unix-connection.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
@@ -21,6 +22,7 @@ import type { MemoryDumping } from '../capabilities/memory-dump.js';
 import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { VmSpec } from '../spec/instance-spec.js';
+import type { MomentAccess } from '../capabilities/disk-moments.js';
 import type { NbdAccess } from '../capabilities/nbd.js';
 import { hostCpuOf } from './hardware/cpu-flags.js';
 import { runningCpuOf } from './hardware/cpu-topology.js';
@@ -37,6 +39,7 @@ import { GuestMemory, processUsage } from './process/vm-usage.js';
 import { liveObstacle } from './migration/live-obstacle.js';
 import { STANDING_STILL, statusOf } from './process/vm-status.js';
 import { dumpMemory } from './process/memory-dump.js';
+import { qemuMomentAccess } from './qemu-moment-access.js';
 import { qemuNbdAccess } from './qemu-nbd-access.js';
 import { isExported } from './nbd/snapshot-server.js';
 import { nvramFile } from './firmware/nvram/nvram-file.js';
@@ -80,6 +83,7 @@ export class QemuDriver
   readonly type = 'virtual-machine';
   readonly nvram = nvramFile;
   readonly nbd: NbdAccess;
+  readonly moments: MomentAccess;
   private readonly runtime: QemuRuntime;
   private readonly guestMemory = new WeakMap<RunningVm, GuestMemory>();
 
@@ -87,9 +91,10 @@ export class QemuDriver
    * @param agents Undefined: guests are reached by their consoles and networks only.
    * @param architecture Of all guests. Default: that of the host.
    */
-  constructor(paths: QemuPaths, agents: GuestAgents | undefined, architecture?: string) {
-    this.runtime = new QemuRuntime(paths, agents, architecture);
-    this.nbd = qemuNbdAccess(paths, this.runtime.vms);
+  constructor(paths: QemuPaths, agents: GuestAgents | undefined, changes: ChangeRecords, architecture?: string) {
+    this.runtime = new QemuRuntime(paths, agents, changes, architecture);
+    this.nbd = qemuNbdAccess(paths, this.runtime.vms, changes);
+    this.moments = qemuMomentAccess(this.runtime);
   }
 
   async probe(): Promise<DriverProbe> {
@@ -126,6 +131,7 @@ export class QemuDriver
   async saveState(spec: VmSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
     const vm = await this.runtime.vms.require(spec);
     await whileSavable(this.runtime, vm, spec, () => writeThen(vm.monitor, spec, { path, signal, next: record }));
+    await this.runtime.saveChanges(vm);
     await endVm(vm);
   }
 

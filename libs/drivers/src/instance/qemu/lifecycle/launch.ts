@@ -21,6 +21,7 @@ import { queuesFor, savedQueues } from '../devices/qemu-nics.js';
 import { catchUpLimits, setFirstLimits } from '../hotplug/live-limits.js';
 import { Hotplug } from '../hotplug/hotplug.js';
 import { type ArrivingState } from '../migration/live-transfer.js';
+import { invalidateChanges, resumeChanges } from '../nbd/change-handover.js';
 import { lockMemory } from '../hotplug/live-passthrough.js';
 import { FIRST_DESCRIPTOR, filesOf, prepareDirectories, type StartedVm, startVm, type StartParts } from '../process/vm-start.js';
 import { serveTpm } from '../devices/vm-tpm.js';
@@ -48,7 +49,10 @@ export async function launch(
     await prepareDirectories(runtime.paths, spec);
     const { folder } = filesOf(runtime.paths, spec.key);
     await noteSettings(folder, spec);
-    if (accept !== undefined) await runtime.markMoving(spec);
+    if (accept !== undefined) {
+      await runtime.markMoving(spec);
+      await invalidateChanges(runtime.changes, spec.disks);
+    }
     const stages = new OperatorStages(spec, runtime.events?.atStage);
     const parts = { host, layout: saved?.layout, changed: (argv: CommandLine) => stages.config(argv) };
     const { process, argv, failure, agent } = await startQemu(runtime, spec, parts, saved?.isArriving);
@@ -73,6 +77,7 @@ export async function launch(
     for (const nic of spec.nics) if (nic.isDisconnected === true) await new Hotplug(vm.monitor, false).setLink(nic);
     if (pciSpecs(spec).length > 0) await lockMemory(process.pid);
     await catchUpLimits(vm.monitor, spec, host, changedLimits);
+    await resumeChanges(runtime.changes, vm.monitor, folder, spec);
     await stages.run('pre-start', vm.monitor, argv);
     if (file !== undefined) {
       await vm.lostDisks.catchUp();

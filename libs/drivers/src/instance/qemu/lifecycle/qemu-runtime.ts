@@ -1,6 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import type { ChangeRecords } from '../../../disk/changes/change-records.js';
 import { isPresent } from '../../../host/if-present.js';
 import type { DriverEvents, InstanceRef } from '../../driver.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -10,12 +11,18 @@ import type { GuestAgents } from '../guest-agents.js';
 import { KnownVms } from '../process/known-vms.js';
 import { HelperProcesses } from '../host/helper-processes.js';
 import { VmNics } from '../hotplug/vm-nics.js';
-import { type QemuPaths } from '../process/vm-start.js';
+import { unlessHung } from '../monitor/qmp-client.js';
+import { noteEnding, saveChanges } from '../nbd/change-handover.js';
+import type { RunningVm } from '../process/running-vm.js';
+import { filesOf, type QemuPaths } from '../process/vm-start.js';
 import { PciPassthrough } from '../devices/pci-passthrough.js';
 import { lookAtQemu, type QemuHost } from '../host/qemu-host.js';
 
 /** A file in a VM's run directory, at both ends of a live migration. */
 const MOVING = 'moving';
+
+/** How long the end of a VM may wait for its dirty bitmaps, in milliseconds. It usually takes less than 100. */
+const SAVE_WAIT_MS = 15_000;
 
 /** The driver's state: the host, the running VMs, and the resources that each of them has on the host. */
 export class QemuRuntime {
@@ -29,6 +36,7 @@ export class QemuRuntime {
   constructor(
     readonly paths: QemuPaths,
     readonly agents: GuestAgents | undefined,
+    readonly changes: ChangeRecords,
     private readonly architecture: string | undefined,
   ) {
     this.links = new AgentLinks(paths, agents);
@@ -36,6 +44,7 @@ export class QemuRuntime {
     this.proxies = new Proxies(paths, () => Promise.resolve());
     this.vms = new KnownVms(paths, {
       reset: (ref) => this.agents?.disconnect(ref),
+      beforeQuit: (vm) => this.pauseAndSaveChanges(vm),
       failing: (ref, isFailing) => this.events?.failing?.(ref, isFailing),
       problem: (ref, problem) => this.events?.problem?.(ref, problem),
       diskLost: (ref, loss, concerns) => this.events?.diskLost?.(ref, loss, concerns),
@@ -84,6 +93,21 @@ export class QemuRuntime {
 
   async unmarkMoving({ key }: Pick<InstanceRef, 'key'>): Promise<void> {
     await rm(join(this.paths.runDir, key, MOVING), { force: true });
+  }
+
+  /** For a paused guest whose QEMU is about to end. Never rejects: without the bitmaps, the next reader reads the whole disk. */
+  async saveChanges({ key, monitor }: RunningVm): Promise<void> {
+    await unlessHung(saveChanges(this.changes, monitor, filesOf(this.paths, key).folder), SAVE_WAIT_MS).catch(this.changes.onProblem);
+  }
+
+  private async pauseAndSaveChanges(vm: RunningVm): Promise<void> {
+    try {
+      noteEnding(filesOf(this.paths, vm.key).folder);
+      await unlessHung(vm.monitor.run('stop'), SAVE_WAIT_MS);
+      await this.saveChanges(vm);
+    } catch (error) {
+      this.changes.onProblem(error);
+    }
   }
 
   async release({ id, key }: InstanceRef): Promise<void> {

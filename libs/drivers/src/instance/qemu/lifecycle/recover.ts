@@ -2,6 +2,7 @@ import type { InstanceHandle, InstanceRef } from '../../driver.js';
 import { endVm } from '../process/vm-end.js';
 import { filesOf } from '../process/vm-start.js';
 import { STANDING_STILL, statusOf, UNFINISHED } from '../process/vm-status.js';
+import { isHeld, wasEnding } from '../nbd/change-handover.js';
 import { endSnapshot } from '../nbd/snapshot-server.js';
 import { RunningVm } from '../process/running-vm.js';
 import { cancelTransfer } from '../migration/saved-state.js';
@@ -14,8 +15,16 @@ export async function recoverVm(runtime: QemuRuntime, ref: InstanceRef): Promise
   if (vm === undefined) return undefined;
   if (!(vm instanceof RunningVm)) return { pid: vm.pid, isUnresponsive: true };
   vm.id = ref.id;
-  await endSnapshot(vm.monitor, filesOf(runtime.paths, ref.key).folder);
+  const { folder } = filesOf(runtime.paths, ref.key);
+  await endSnapshot(vm.monitor, folder);
   const status = await statusOf(vm);
+  // The guest has ended, and QEMU has waited for a daemon to save its dirty bitmaps.
+  if (wasEnding(folder) || (status === 'shutdown' && isHeld(folder))) {
+    vm.isSilent = true;
+    await vm.quit();
+    await endVm(vm);
+    return undefined;
+  }
   // Its daemon died while it copied the memory. One that was moving may run elsewhere: the daemon decides later.
   if (STANDING_STILL.has(status) && !(await runtime.isMoving(ref))) {
     const wasCopied = (await cancelTransfer(vm.monitor)) || status === 'postmigrate';

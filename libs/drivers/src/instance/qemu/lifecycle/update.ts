@@ -6,6 +6,7 @@ import { changeDisks, Hotplug } from '../hotplug/hotplug.js';
 import { changeShares } from '../hotplug/live-shares.js';
 import { changeHardware } from '../hotplug/live-passthrough.js';
 import { filesOf, readyWhileRunning } from '../process/vm-start.js';
+import { invalidateChanges } from '../nbd/change-handover.js';
 import { isExported } from '../nbd/snapshot-server.js';
 
 import type { QemuRuntime } from './qemu-runtime.js';
@@ -20,7 +21,9 @@ export async function updateVm(runtime: QemuRuntime, before: VmSpec, after: VmSp
   await Undo.run(async (undo) => {
     await runtime.helpersOf(after).confinement.follow(after);
     undo.add('restore raw.apparmor', () => runtime.helpersOf(before).confinement.follow(before));
-    await changeDisks(live, diskChanges(before.disks, after.disks), readyWhileRunning(runtime.paths, after), undo);
+    const disks = diskChanges(before.disks, after.disks);
+    await invalidateChanges(runtime.changes, disks.added);
+    await changeDisks(live, disks, readyWhileRunning(runtime.paths, after), undo);
     // QEMU cannot resize an exported disk: a custom volume that has grown waits for the next update.
     if (!isExported(filesOf(runtime.paths, after.key).folder)) await live.growDisks(after.disks);
     const shares = mountChanges(before.mounts, after.mounts);

@@ -21,8 +21,13 @@ export async function bytesOfNode(monitor: QmpClient, name: string): Promise<num
   return node.image['virtual-size'];
 }
 
-/** Bitmaps without a name belong to QEMU's own jobs. */
+/** Of the bitmaps for backups and replication. The names of users' bitmaps have no slash. */
+export const OWN_BITMAP_PREFIX = 'incus/';
+
+/** The bitmaps of users. Those without a name belong to QEMU's own jobs. */
 export const bitmapsOf = (node: BlockNode): StorageVolumeBitmap[] =>
   (node['dirty-bitmaps'] ?? []).flatMap(({ name, count, granularity, recording, busy, persistent, inconsistent = false }) =>
-    name === undefined ? [] : [{ name, count, granularity, recording, busy, persistent, inconsistent }],
+    name === undefined || name.startsWith(OWN_BITMAP_PREFIX)
+      ? []
+      : [{ name, count, granularity, recording, busy, persistent, inconsistent }],
   );

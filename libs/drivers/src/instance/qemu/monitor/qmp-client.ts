@@ -43,6 +43,14 @@ export const SILENCE = 'SILENCE';
 export const doesNotRespond = (): Fault =>
   new Fault('unavailable', 'The VM does not respond: its storage may be unreachable. "incus stop --force" ends it');
 
+/** Limits the wait for work that needs QEMU. The work itself continues. @throws Fault `unavailable` */
+export function unlessHung<T>(work: Promise<T>, waitMs: number): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(doesNotRespond()), waitMs);
+    void work.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
 /** One connection to QEMU's monitor: one JSON object a line, in both directions. */
 export class QmpClient {
   /** True while a query of {@link look} is unanswered after its timeout. */
@@ -124,6 +132,10 @@ export class QmpClient {
   listen(listener: (event: QmpEvent) => void): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
+  }
+
+  get isClosed(): boolean {
+    return this.ended !== undefined;
   }
 
   /** Closes the connection. The VM keeps running. */

@@ -33,36 +33,112 @@ const RESERVE_MIB = 512;
 const SPACE_POLL_MS = 100;
 const JOB_POLL_MS = 5;
 
+/** One step of a QMP transaction. */
+export interface Action {
+  readonly type: string;
+  readonly data: Readonly<Record<string, unknown>>;
+}
+
+export interface NodeExport {
+  readonly node: BlockNode;
+  readonly name: string;
+  readonly bitmaps: readonly string[];
+}
+
+/** The latest export of each QEMU. */
+const servers = new WeakMap<QmpClient, Promise<NbdServer>>();
+/** QEMUs whose guests have ended. */
+const stopping = new WeakSet<QmpClient>();
+
+export const hasStopped = (monitor: QmpClient): boolean => monitor.isClosed || stopping.has(monitor);
+export const stoppedDuringRead = (): Fault => conflict('The instance stopped while its disks were being read');
+
 /** @param folder The VM's run directory, which also holds the overlays. */
 export async function serveSnapshot(monitor: QmpClient, folder: string, exports: readonly NbdExport[]): Promise<NbdServer> {
+  const devices = exports.map(({ device }) => device);
+  const threaded = await findThreadedDisk(monitor, devices);
+  if (threaded !== undefined)
+    throw invalid(`Disk "${threaded}" cannot be exported: NBD with I/O threads needs QEMU 9.0. Unset io.threads, or stop the instance`);
+  const nodes = await blockNodes(monitor);
+  const disks = exports.flatMap(({ device, name }) => {
+    const node = nodeOfDevice(nodes, device);
+    return node === undefined ? [] : [{ node, name, bitmaps: bitmapsOf(node).map((bitmap) => bitmap.name) }];
+  });
+  if (disks.length === 0) throw invalid('The running instance does not have this disk');
+  return serveNodes(monitor, folder, disks, (backups) => backups);
+}
+
+/** As {@link serveSnapshot}. @param arrange Adds actions to the transaction that fixes the point in time. */
+export async function serveNodes(
+  monitor: QmpClient,
+  folder: string,
+  exports: readonly NodeExport[],
+  arrange: (backups: readonly Action[]) => readonly Action[],
+): Promise<NbdServer> {
+  if (hasStopped(monitor)) throw stoppedDuringRead();
+  const add = async (): Promise<void> => {
+    await requireSpace(folder);
+    const changing = [...exports.entries()].filter(([, { node }]) => !node.ro).map(([index, { node }]) => ({ node, id: idOf(index) }));
+    for (const { node, id } of changing) await addOverlay(monitor, join(folder, OVERLAY), node, id);
+    const jobs = changing.map(({ node, id }) => ({ 'job-id': id, device: node['node-name'], target: id, sync: 'none' }));
+    await monitor.run('transaction', { actions: arrange(jobs.map((data) => ({ type: 'blockdev-backup', data }))) });
+    await addExports(monitor, exports, ({ ro }) => !ro);
+    // The nodes have their own descriptors. QEMU would not close these later if the guest were paused then.
+    await closeFiles(monitor, PREFIX);
+  };
+  const server = serve(monitor, folder, add, (closing) => watchSpace(folder, closing));
+  servers.set(monitor, server);
+  return server;
+}
+
+/** Exports the disks of a guest that has ended, which need no overlays. Ends the current export, and refuses later ones. */
+export function serveLast(monitor: QmpClient, folder: string, exports: readonly NodeExport[]): Promise<NbdServer> {
+  stopping.add(monitor);
+  const add = (): Promise<void> => addExports(monitor, exports, () => false);
+  return serve(monitor, folder, add, (closing) => closing);
+}
+
+/** @param watch Lasts until the server is closed, or throws to end it early. */
+async function serve(
+  monitor: QmpClient,
+  folder: string,
+  add: () => Promise<void>,
+  watch: (closing: Promise<void>) => Promise<void>,
+): Promise<NbdServer> {
+  // The owner of the previous export reports its errors.
+  await Promise.allSettled([servers.get(monitor)?.then((previous) => previous.close())]);
   await endSnapshot(monitor, folder);
-  await requireSpace(folder);
-  await refuseIoThreads(monitor, exports);
   await ensureServer(monitor, folder);
   await Undo.run(async (undo) => {
     undo.add('remove the NBD export', () => endSnapshot(monitor, folder));
     await writeFile(join(folder, MARKER), '');
-    await addExports(monitor, folder, exports);
-    // The nodes have their own descriptors. QEMU would not close these later if the guest were paused then.
-    await closeFiles(monitor, PREFIX);
+    await add();
   });
   let close = (): void => undefined;
-  const closing = new Promise<void>((resolve) => (close = resolve));
+  let isOver = false;
   const connections = new Set<Socket>();
-  const serve = async (): Promise<void> => {
+  const run = async (): Promise<void> => {
     try {
-      await watchSpace(folder, closing);
+      await watch(new Promise<void>((resolve) => (close = resolve)));
     } finally {
+      isOver = true;
       for (const connection of connections) connection.destroy();
       await endSnapshot(monitor, folder);
     }
   };
-  // The end of QEMU leaves nothing to clean up.
-  const ended = Promise.race([monitor.closed, serve()]);
+  const ended = run().catch((error: unknown) => {
+    // The end of QEMU leaves nothing to clean up.
+    if (!monitor.isClosed) throw error;
+  });
   ended.catch(() => undefined); // reported by close()
   return {
     async connect() {
       const connection = await connectToSocket(folder, SOCKET);
+      // The client could otherwise reach a later export.
+      if (isOver) {
+        connection.destroy();
+        throw conflict('The NBD export has ended');
+      }
       connections.add(connection);
       return connection.once('close', () => connections.delete(connection));
     },
@@ -86,15 +162,16 @@ async function ensureServer(monitor: QmpClient, folder: string): Promise<void> {
   await startNbdServer(monitor, folder, SOCKET);
 }
 
-/** QEMU 7.2 aborts when a client disconnects from a disk that an I/O thread serves. Its NBD server is thread-safe from 9.0. */
-async function refuseIoThreads(monitor: QmpClient, exports: readonly NbdExport[]): Promise<void> {
+/**
+ * QEMU 7.2 aborts when a client disconnects from a disk that an I/O thread serves. Its NBD server is thread-safe from 9.0.
+ * @returns A device that cannot be exported for that reason.
+ */
+export async function findThreadedDisk(monitor: QmpClient, devices: readonly string[]): Promise<string | undefined> {
   const { qemu } = await monitor.run<{ readonly qemu: { readonly major: number } }>('query-version');
-  if (qemu.major >= 9) return;
+  if (qemu.major >= 9) return undefined;
   const threads = await monitor.run<readonly { readonly id: string }[]>('query-iothreads');
   // A thread from raw.qemu may serve any disk.
-  const found = exports.find(({ device }) => threads.some(({ id }) => id === ioThreadId(device) || !id.startsWith(IO_THREAD_PREFIX)));
-  if (found !== undefined)
-    throw invalid(`Disk "${found.device}" cannot be exported: NBD with I/O threads needs QEMU 9.0. Unset io.threads, or stop the instance`);
+  return devices.find((device) => threads.some(({ id }) => id === ioThreadId(device) || !id.startsWith(IO_THREAD_PREFIX)));
 }
 
 async function requireSpace(folder: string): Promise<void> {
@@ -114,28 +191,18 @@ async function watchSpace(folder: string, until: Promise<void>): Promise<void> {
   await Promise.race([until, full]).finally(() => clearInterval(timer));
 }
 
-async function addExports(monitor: QmpClient, folder: string, exports: readonly NbdExport[]): Promise<void> {
-  const nodes = await blockNodes(monitor);
-  const disks = exports.flatMap(({ device, name }, index) => {
-    const node = nodeOfDevice(nodes, device);
-    return node === undefined ? [] : [{ node, name, id: `${PREFIX}${index}` }];
-  });
-  if (disks.length === 0) throw invalid('The running instance does not have this disk');
-  const changing = disks.filter(({ node }) => !node.ro);
-  for (const { node, id } of changing) await addOverlay(monitor, join(folder, OVERLAY), node, id);
-  const jobs = changing.map(({ node, id }) => ({ 'job-id': id, device: node['node-name'], target: id, sync: 'none' }));
-  await monitor.run('transaction', { actions: jobs.map((data) => ({ type: 'blockdev-backup', data })) });
-  for (const { node, name, id } of disks) {
-    const bitmaps = bitmapsOf(node).map((bitmap) => ({ node: node['node-name'], name: bitmap.name }));
+const idOf = (index: number): string => `${PREFIX}${index}`;
+
+async function addExports(monitor: QmpClient, exports: readonly NodeExport[], hasOverlay: (node: BlockNode) => boolean): Promise<void> {
+  for (const [index, { node, name, bitmaps }] of exports.entries())
     await monitor.run('block-export-add', {
       type: 'nbd',
-      id,
-      'node-name': node.ro ? node['node-name'] : id,
+      id: idOf(index),
+      'node-name': hasOverlay(node) ? idOf(index) : node['node-name'],
       name,
       writable: false,
-      bitmaps,
+      bitmaps: bitmaps.map((bitmap) => ({ node: node['node-name'], name: bitmap })),
     });
-  }
 }
 
 /** The file has no name afterwards: its space is freed with its node, or with QEMU. */

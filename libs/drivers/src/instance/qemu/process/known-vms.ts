@@ -17,6 +17,8 @@ const FOUND_WAIT_MS = 5_000;
 
 interface Listener extends Pick<DriverEvents, 'problem' | 'diskLost'> {
   reset(ref: InstanceRef): void;
+  /** See {@link VmEvents.beforeQuit}. */
+  beforeQuit?(vm: RunningVm): Promise<void>;
   failing(ref: InstanceRef, isFailing: boolean): void;
   stopped(ref: InstanceRef, target: StopTarget): void;
 }
@@ -119,6 +121,7 @@ export class KnownVms {
     const current = (): InstanceRef => ({ key: ref.key, id: machine?.id ?? ref.id });
     const news: VmEvents = {
       reset: () => this.tell.reset(ref),
+      beforeQuit: async () => (machine === undefined ? undefined : this.tell.beforeQuit?.(machine)),
       failing: (isFailing) => this.tell.failing(current(), isFailing),
       problem: (problem) => this.tell.problem?.(current(), problem),
       diskLost: (loss, concerns) => this.tell.diskLost?.(current(), loss, concerns),

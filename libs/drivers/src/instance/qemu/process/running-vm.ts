@@ -8,6 +8,7 @@ import { type HealthNews, VmHealth } from './vm-health.js';
 import { QmpClient, type QmpEvent } from '../monitor/qmp-client.js';
 import { readAgentStatus } from '../agent/agent-ports.js';
 import { SOCKETS } from '../command-line/qemu-config.js';
+import { isHeld } from '../nbd/change-handover.js';
 import { SerialConsole } from './serial-console.js';
 
 /** Between two tries to reach a monitor, in milliseconds. */
@@ -15,6 +16,9 @@ const LOOK_MS = 5;
 
 /** Time for a guest to reach its agent's device again, in milliseconds. An emulated one takes about one second. */
 const RETURN_MS = 10_000;
+
+/** Reasons of a SHUTDOWN event after which QEMU exits even if it is held. */
+const EXITS = new Set<unknown>(['host-qmp-quit', 'host-signal']);
 
 interface Connections {
   readonly monitor: QmpClient;
@@ -32,6 +36,8 @@ export interface VmPlace {
 /** The events of a running VM. */
 export interface VmEvents extends HealthNews {
   reset(): void;
+  /** The guest has ended, and its QEMU, which is held, is about to. Never rejects. */
+  beforeQuit(): Promise<void>;
   diskLost(loss: DiskLoss, concerns: DeviceMatch): void;
 }
 
@@ -54,6 +60,7 @@ export class RunningVm {
   private isAgentPlugged = false;
   private isNewArrival = false;
   private closed = false;
+  private quitting: Promise<void> | undefined;
   readonly health: VmHealth;
   readonly lostDisks: LostDisks;
   private settleEnded = (): void => undefined;
@@ -144,6 +151,17 @@ export class RunningVm {
     return isNewArrival;
   }
 
+  /** Ends the QEMU of a guest that has powered off, or reboots into a new process. Never rejects. */
+  quit(): Promise<void> {
+    const quit = async (): Promise<void> => {
+      if (isHeld(this.place.folder)) await this.news.beforeQuit();
+      // QEMU may exit before it answers.
+      await this.monitor.run('quit').catch(() => undefined);
+    };
+    this.quitting ??= quit();
+    return this.quitting;
+  }
+
   /** Stops watching. The VM keeps running. */
   close(): void {
     this.closed = true;
@@ -187,6 +205,7 @@ export class RunningVm {
   private hear({ event, data }: QmpEvent): void {
     this.health.hear({ event, data });
     this.lostDisks.hear({ event, data });
+    if (event === 'SHUTDOWN' && !EXITS.has(data['reason']) && isHeld(this.place.folder)) void this.quit();
     if (event !== 'RESET') return;
     // The reset has closed the trays, and the firmware would boot from the ejected ISO.
     if (this.lostDisks.reportOpenTrays()) this.needsNewProcess = true;
@@ -197,8 +216,7 @@ export class RunningVm {
       .catch(() => undefined);
     if (data['guest'] !== true || !this.needsNewProcess) return;
     this.target = 'reboot';
-    // QEMU may exit before it answers.
-    void this.monitor.run('quit').catch(() => undefined);
+    void this.quit();
   }
 }
 

@@ -26,6 +26,7 @@ import type { QemuHost } from '../host/qemu-host.js';
 import type { ReadyTpm } from '../devices/vm-tpm.js';
 import type { ReadyNic } from '../devices/qemu-nics.js';
 import { giveToQemu, QEMU_USER } from '../host/qemu-user.js';
+import { HELD } from '../nbd/change-handover.js';
 import { NBD_FILES } from '../nbd/snapshot-server.js';
 
 export interface QemuPaths {
@@ -129,7 +130,7 @@ export async function prepareDirectories(paths: QemuPaths, spec: VmSpec): Promis
   await mkdir(files.folder, { recursive: true, mode: 0o700 });
   await mkdir(files.logs, { recursive: true, mode: 0o700 });
   await Promise.all([
-    ...['init', 'fenced', 'moving', ...NBD_FILES].map((name) => rm(join(files.folder, name), { force: true })),
+    ...['init', 'fenced', 'moving', HELD, ...NBD_FILES].map((name) => rm(join(files.folder, name), { force: true })),
     ...[files.earlyLog, files.consoleLog, `${files.consoleLog}.1`].map((path) => rm(path, { force: true })),
     spec.leaseEpoch === undefined
       ? rm(join(files.folder, 'leased'), { force: true })

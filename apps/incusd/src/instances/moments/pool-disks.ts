@@ -1,0 +1,59 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
+import type { Mark } from '@incus/drivers/disk/changes/record-files.js';
+import { requireDisk } from '@incus/drivers/disk/disk-file.js';
+import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import { openFileMoment } from '@incus/drivers/disk/file-moment.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { refOf } from '../../storage/volume-names.js';
+import { VolumeTurns } from '../../storage/volume-turns.js';
+import type { NbdLock } from '../../volumes/nbd-lock.js';
+import type { PlannedDisk } from './moment-plan.js';
+import type { Reading } from './reading.js';
+
+/** Reads disks from their pools, without QEMU. */
+@Injectable()
+export class PoolDisks {
+  constructor(
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(ChangeRecords) private readonly records: ChangeRecords,
+  ) {}
+
+  async path(volume: StorageVolumeRecord): Promise<string> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    await driver.volumes.activate(spec, refOf(volume));
+    return requireDisk(driver.volumes.path(spec, refOf(volume)));
+  }
+
+  /** For a custom volume. Must not be called in the turn of an instance, which a volume's turn may wait for. */
+  lock(volume: StorageVolumeRecord, reading: Reading): Promise<NbdLock> {
+    return this.turns.run(volume, async () => reading.hold(this.turns.lockForNbd(volume, reading)));
+  }
+
+  /** For a locked disk that no VM uses. @returns With `isClone` it needs its lock no longer. */
+  async openAtRest({ volume, order }: PlannedDisk, reading: Reading): Promise<{ readonly moment: DiskMoment; readonly isClone: boolean }> {
+    const path = await this.path(volume);
+    const since = order === undefined ? undefined : await this.records.markAtRest(order, path);
+    // The reader of an unchanged disk is done at once, and replication asks every few seconds.
+    const clone = since !== undefined && since.carried === undefined ? undefined : await this.openClone(volume, reading, since);
+    return { moment: clone ?? (await openFile(path, reading, since)), isClone: clone !== undefined };
+  }
+
+  /** @returns Undefined if the pool has no instant clones. */
+  async openClone(volume: StorageVolumeRecord, reading: Reading, since?: Mark): Promise<DiskMoment | undefined> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const capture = await driver.snapshots.capture(spec, refOf(volume), reading.signal);
+    if (capture === undefined) return undefined;
+    reading.atEnd(() => capture.release());
+    reading.signal.throwIfAborted();
+    return openFile(capture.disk ?? (await requireDisk(capture.path)), reading, since);
+  }
+}
+
+async function openFile(path: string, reading: Reading, since: Mark | undefined): Promise<DiskMoment> {
+  const moment = await openFileMoment(path, since);
+  reading.atEnd(() => moment.close());
+  return moment;
+}

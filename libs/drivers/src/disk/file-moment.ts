@@ -1,0 +1,51 @@
+import { open } from 'node:fs/promises';
+import { setImmediate as turn } from 'node:timers/promises';
+import { Fault } from '@incus/base/fault.js';
+import { dataRanges } from '../host/data-ranges.js';
+import { BlockSet } from './changes/block-set.js';
+import type { Mark } from './changes/record-files.js';
+import { bytesOfDisk } from './disk-file.js';
+import type { ByteRange, DiskMoment } from './disk-moment.js';
+
+/** Holes are found by blocking calls, so other work gets its turn after this many. */
+const RANGES_AT_ONCE = 256;
+
+/**
+ * Reads a file or block device that nothing writes to.
+ * @param since From `ChangeRecords.markAtRest`.
+ */
+export async function openFileMoment(path: string, since?: Mark): Promise<DiskMoment & { close(): Promise<void> }> {
+  const bytes = await bytesOfDisk(path);
+  const changed = since === undefined ? undefined : await BlockSet.unpack(bytes, since.carried);
+  const file = await open(path, 'r');
+  let isClosed = false;
+  const requireOpen = (): void => {
+    if (isClosed) throw new Fault('internal', 'The disk was read after it was closed');
+  };
+  return {
+    bytes,
+    changed: changed === undefined ? undefined : () => changed.ranges(),
+    async *data(): AsyncGenerator<ByteRange> {
+      let count = 0;
+      requireOpen();
+      for (const range of dataRanges(file.fd, bytes)) {
+        yield range;
+        if (++count % RANGES_AT_ONCE === 0) await turn();
+        requireOpen();
+      }
+    },
+    async read(at, length) {
+      const buffer = Buffer.allocUnsafe(length);
+      for (let filled = 0; filled < length; ) {
+        const { bytesRead } = await file.read(buffer, filled, length - filled, at + filled);
+        if (bytesRead === 0) throw new Fault('internal', `The disk ends at byte ${at + filled}, but had ${bytes} bytes`);
+        filled += bytesRead;
+      }
+      return buffer;
+    },
+    close() {
+      isClosed = true;
+      return file.close();
+    },
+  };
+}
