@@ -24,9 +24,10 @@ const orders = {
     'login instances objects storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
-    instances profiles projects server certificates identity audit cluster guest-api evacuation healing health support
+    instances profiles projects server certificates identity audit cluster guest-api backup-repositories evacuation healing health support
     metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
+  'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
@@ -43,7 +44,7 @@ const orders = {
   'libs/client/src': 'resources web simplestreams',
   'libs/cluster/src': 'ports raft runtime etcd memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
-  'libs/drivers/src': 'host disk documents sftp ovsdb network image storage instance',
+  'libs/drivers/src': 'host disk documents restic sftp ovsdb network image storage instance',
   'libs/drivers/src/host': 'resources devices',
   'libs/drivers/src/image': 'archive disks template packing foreign backup',
   'libs/drivers/src/instance': 'spec capabilities lease nics proxies lxc qemu fake',

@@ -23,7 +23,7 @@ type BringsNoFiles =
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
   | `volumes.${'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
-  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** A VM's volume has no files of its user. `hole-cases.ts` tries this method with a link. */

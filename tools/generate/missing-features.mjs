@@ -25,6 +25,12 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Instances',
+    feature: 'Single files from the [backup](backups.md) of a VM',
+    instead: 'Restore the VM under another name, or pull `/root.img`',
+    messages: ['single files from the backup of a disk', 'backups of the control plane'],
+  },
+  {
+    area: 'Instances',
     feature: 'The NVIDIA runtime (`nvidia.*`), AMD SEV and the other [instance keys below](#keys-devices-and-drivers)',
     instead: 'Unset the key. Pass through whole GPUs',
     messages: ['configuration key'],

@@ -43,6 +43,7 @@ import { WarningsModule } from './warnings/warnings.module.js';
 import { WebPagesModule } from './web-pages/web-pages.module.js';
 import { LocalStoreOf, StoreOf } from './store.port.js';
 import { VolumeUpdateModule } from './instances/volume-update.module.js';
+import { BackupRepositoriesModule } from './backup-repositories/backup-repositories.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -115,6 +116,7 @@ export const FEATURES = [
   GuestApiModule,
   MetricsModule,
   UsageHistoryModule,
+  BackupRepositoriesModule,
   ClusterModule,
   EvacuationModule,
   HealingModule,

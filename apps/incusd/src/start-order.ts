@@ -70,6 +70,8 @@ import { listenAddresses } from './server/configured-listeners.js';
 import { EnvironmentService } from './server/environment.service.js';
 import { ClusterCertificateReconciler } from './cluster/members/cluster-certificate.reconciler.js';
 import { SyslogListener } from './events/syslog-listener.js';
+import { BackupScheduler } from './backup-repositories/backup-scheduler.js';
+import { ResticRunner } from './backup-repositories/core/restic-runner.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -135,6 +137,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(PoolsReconciler),
     nest.get(VolumeRecovery),
     nest.get(DaemonStorageService),
+    nest.get(ResticRunner),
     nest.get(ImageSweeper),
     nest.get(ImageFetcher),
 
@@ -205,6 +208,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
         await rebalanced;
       },
     },
+    nest.get(BackupScheduler),
     nest.get(HealingService),
     nest.get(OperationHistory),
     {

@@ -41,6 +41,14 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
   },
   'docs/projects-and-profiles.md': { setup: 'minimal_server' },
   'docs/snapshots-and-backups.md': { setup: `${WITH_WEB}; incus storage volume create default data` },
+  'docs/backups.md': {
+    setup: 'minimal_server',
+    steps: [
+      { at: 'incus backup verify', after: 'has "restore default/web" <"$OUTPUT"' },
+      { at: 'incus backup restore offsite web', after: 'incus start web-again' },
+      { at: 'incus backup file pull', after: 'has root <passwd' },
+    ],
+  },
   'docs/storage.md': {
     setup: 'minimal_server; disk sdb; echo hello >notes.txt',
     steps: [{ at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' }],

@@ -63,6 +63,10 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-instances':
     case 'x-instance-glances':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
+    case 'x-backup-jobs':
+      return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
+    case 'x-backup-repositories':
+      return path[2] === 'backups' || (reads && path.length <= 2) ? undefined : EVERYTHING;
     case 'x-usage':
       if (!reads) return EVERYTHING;
       // The load of a server over time shows what other tenants do.

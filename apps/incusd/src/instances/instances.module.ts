@@ -306,6 +306,9 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
   ],
   exports: [
     DiskMoments.token,
+    BackupImportService,
+    InstanceDeleteService,
+    RunningCopies,
     DiskSizes,
     InstanceAclsReconciler,
     InstanceBackupKind,

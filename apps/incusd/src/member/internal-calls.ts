@@ -210,6 +210,13 @@ export const INTERNAL_CALLS = {
     reply: json<string[]>(),
     isRepeatable: false,
   },
+  compareDisk: {
+    method: 'POST',
+    path: '/internal/cluster/backups/compare',
+    request: z.object({ kind: z.enum(['instance', 'volume']), id: integer }),
+    reply: operation,
+    isRepeatable: false,
+  },
   instanceStep: {
     method: 'POST',
     path: '/internal/cluster/instances/step',

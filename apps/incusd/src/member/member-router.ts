@@ -73,7 +73,8 @@ export class MemberRouter {
       const target = searchParams.get('target') ?? '';
       const isVolume = collection === 'storage-pools' && rest[0] === 'volumes' && rest[2] !== undefined;
       if (target === '' && isVolume) return this.ownerOfVolume(view, method, caller.project, name ?? '', rest);
-      if (target !== '' && collection === 'instances' && method === 'POST') checkTarget(view, caller, target);
+      const isRestore = collection === 'x-backup-repositories' && rest[2] === 'restore';
+      if (target !== '' && (collection === 'instances' || isRestore) && method === 'POST') checkTarget(view, caller, target);
       if (target === '' || target.startsWith('@') || (collection === 'instances' && method !== 'POST')) return undefined;
       // One member's share of a pool or network is defined in the database: it may be offline.
       if (method === 'POST' && name === undefined && DEFINED_ANYWHERE.has(collection)) return undefined;
@@ -91,7 +92,9 @@ export class MemberRouter {
   /** Alone it has nobody to ask, but what is meant for another member it must not do itself. @throws Fault `not-found` */
   private refuseTarget(target: string, collection: string, name: string | undefined): void {
     const isOfServer = name === undefined || collection === 'x-upgrade' || (collection === 'x-usage' && name === 'server');
-    const hasMembers = isOfServer ? OF_A_MEMBER.has(collection) : DEFINED_ANYWHERE.has(collection);
+    const hasMembers = isOfServer
+      ? OF_A_MEMBER.has(collection)
+      : DEFINED_ANYWHERE.has(collection) || collection === 'x-backup-repositories';
     if (target !== '' && target !== this.thisMember.name && hasMembers) throw notFound('Cluster member not found');
   }
 

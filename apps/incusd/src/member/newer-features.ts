@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
+import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 
 /*
  * Everything that a member of an older release would ignore, refuse or misread, each with the schema version of the release that
@@ -64,6 +65,8 @@ const syslogValues: Uses = ({ config }) =>
 export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] = [
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
   [key('authorization.scriptlet'), 19],
+  ...Object.keys(BACKUP_RULES).map((name) => [key(name), 21] as const),
+  [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
   [key('core.login_expiry'), 20],
   [key('images.catalog_server'), 20],
@@ -97,12 +100,14 @@ export const NEWER_FEATURES = {
   witness: 19,
   // Their tables, and the members `user/NAME` of groups.
   browserLogins: 20,
+  backupRepositories: 21,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;
 
 /** A call changes nothing that other members read, so it needs only the called member to be upgraded. */
 export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
+  compareDisk: 21,
   cpus: 19,
   glances: 20,
   health: 19,

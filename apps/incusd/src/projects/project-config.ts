@@ -60,6 +60,7 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   'network.hwaddr_pattern': optional(isMacPattern),
   restricted: optional(isBool),
   'restricted.backups': blockOr(),
+  'restricted.backups.repositories': anything,
   'restricted.cluster.groups': anything,
   'restricted.cluster.target': blockOr(),
   'restricted.containers.interception': optional(oneOf('allow', 'block', 'full')),

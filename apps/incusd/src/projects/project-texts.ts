@@ -64,6 +64,7 @@ export const PROJECT_TEXTS: KeyTexts = {
   'restricted.networks.uplinks': ['Networks that OVN networks may use as their uplink, separated by commas.', 'none'],
   'restricted.networks.zones': ['Network zones that may be used, and in which zones may be created, separated by commas.', 'none'],
   'restricted.snapshots': allowed('snapshots can be taken, or arrive with an instance or volume'),
+  'restricted.backups.repositories': ['Backup repositories that may be used, separated by commas.', 'none'],
   'restricted.storage-pools.access': ['Storage pools that may be used, separated by commas. The project does not see others.', 'all'],
   'restricted.virtual-machines.lowlevel': allowed('VMs may have `raw.qemu` and other low-level keys'),
   'restricted.virtual-machines.nesting': ['With `block`, each VM needs `security.nesting=false`.', '`allow`'],

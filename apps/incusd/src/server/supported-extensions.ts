@@ -511,6 +511,8 @@ const OWN: readonly string[] = [
   'x_console_vnc',
   // `/1.0/x-image-catalog`: the images of a simplestreams server, for browsers.
   'x_image_catalog',
+  // `/1.0/x-backup-repositories`, `/1.0/x-backup-jobs`: backups in restic repositories.
+  'x_backup_repositories',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

@@ -24,6 +24,7 @@ import {
   optional,
 } from '../values/value-checks.js';
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
+import { BACKUP_RULES } from '../values/backup-keys.js';
 
 export interface InstanceConfigKey {
   /** Which instances have it. Profiles may set all of them. */
@@ -141,6 +142,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'security.guestapi': any(optional(isBool)),
   'security.nesting': any(optional(isBool), { isLive: true }),
   'security.protection.delete': any(optional(isBool), { isLive: true }),
+  ...Object.fromEntries(Object.entries(BACKUP_RULES).map(([key, check]) => [key, any(check)])),
   'snapshots.schedule': any(optional(schedule)),
   'snapshots.schedule.stopped': any(optional(isBool)),
   'snapshots.pattern': any(anything),

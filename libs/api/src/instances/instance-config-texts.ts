@@ -1,4 +1,5 @@
 import type { KeyTexts } from '../values/key-text.js';
+import { BACKUP_TEXTS } from '../values/backup-keys.js';
 
 /**
  * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/configuration.md`.
@@ -33,6 +34,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   ],
   'security.guestapi': ['Whether the instance can use the guest API at `/dev/incus`.', '`true`'],
   'security.protection.delete': ['Protects the instance from being deleted.', '`false`'],
+  ...BACKUP_TEXTS,
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily`, `@startup` and so on.', 'never'],
   'snapshots.schedule.stopped': ['Also takes scheduled snapshots while the instance is stopped.', '`false`'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],

@@ -114,6 +114,11 @@ export function checkRestrictions(contents: ProjectContents): void {
         throw invalid(`Invalid device ${quote(name)} on ${each.kind} ${quote(each.name)} of project ${quote(project.name)}: ${reason}`);
     }
   }
+  for (const { name, config } of [...judged, ...contents.volumes]) {
+    const repository = config['backups.repository'] ?? '';
+    if (repository !== '' && !repositoryAllowed(project.config, repository))
+      throw invalid(`Invalid backups.repository of ${quote(name)} in project ${quote(project.name)}: ${repositoryRefusal(repository)}`);
+  }
   const stray = contents.volumes.find(({ pool }) => !isListed(project.config, POOLS, pool));
   if (stray !== undefined)
     throw invalid(`Invalid custom volume ${quote(stray.name)} of project ${quote(project.name)}: ${poolRefusal(stray.pool)}`);
@@ -257,6 +262,13 @@ export function networkAllowed(restrictions: ConfigMap, network: string, managed
 /** Whether a list of a restricted project allows a name. A list that is not set allows all. */
 const isListed = (restrictions: ConfigMap, key: string, name: string): boolean =>
   !isRestrictedProject(restrictions) || (restrictions[key] ?? '') === '' || listed(restrictions, key).includes(name);
+
+/** Whether a project may use a backup repository. A restricted one has only those that it is given. */
+export const repositoryAllowed = (restrictions: ConfigMap, repository: string): boolean =>
+  !isRestrictedProject(restrictions) || listed(restrictions, 'restricted.backups.repositories').includes(repository);
+
+export const repositoryRefusal = (repository: string): string =>
+  `Backup repository ${quote(repository)} is not accessible from this project. An administrator can add it to restricted.backups.repositories`;
 
 const POOLS = 'restricted.storage-pools.access';
 const poolRefusal = (pool: string): string => `Storage pool ${quote(pool)} is not accessible from this project`;

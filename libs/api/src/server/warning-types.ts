@@ -47,6 +47,7 @@ export const WARNING_TYPES = {
   deviceNodesRemoved: low(1020, 'Device nodes were removed from a volume'),
   changeNotApplied: high(1030, 'A saved change is not in effect'),
   diskFull: high(1031, 'The disk of the database is full'),
+  backupFailed: high(1050, 'A scheduled backup failed or is overdue'),
 } as const satisfies Record<string, WarningType>;
 
 export type WarningKind = keyof typeof WARNING_TYPES;

@@ -41,7 +41,7 @@ export type BackupSubjectType = 'container' | 'virtual-machine' | 'custom' | 'se
  * `all-projects=true`, and narrows by `name`, `pool` and `type` (`instance`, `custom` or `server`).
  */
 export interface RepositoryBackup {
-  /** The ID of restic's snapshot. Routes accept its first 8 or more digits. */
+  /** The ID of restic's snapshot. Routes accept its first 8 or more digits. An operation may tell only those. */
   id: string;
   type: BackupSubjectType;
   /** Empty for the type `server`, as are `name` and `pool`. */
@@ -108,6 +108,8 @@ export interface BackupCheck {
   subject: string;
   /** Empty: it passed. */
   error: string;
+  /** What was repaired, or why nothing was compared. */
+  note: string;
 }
 
 /**
@@ -123,7 +125,7 @@ export interface BackupJob {
   pool: string;
   location: string;
   schedule: string;
-  /** `overdue`: a scheduled backup has not succeeded when the one after it is due, or a day later. */
+  /** `overdue`: a scheduled backup has not succeeded an hour after its time, or a day after it while it runs. */
   status: 'waiting' | 'running' | 'succeeded' | 'failed' | 'overdue';
   succeeded_at: string;
   failed_at: string;

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
-export type Activation = 'auto-started instances' | 'scheduled instance snapshots' | 'scheduled volume snapshots';
+export type Activation = 'auto-started instances' | 'scheduled instance snapshots' | 'scheduled volume snapshots' | 'backup repositories';
 
 const CONFIG = `SELECT i.id, c.key, c.value, 0 AS layer FROM instances i JOIN instances_config c ON c.instance_id = i.id
   UNION ALL SELECT i.id, c.key, c.value, -x.apply_order FROM instances i JOIN instances_profiles x ON x.instance_id = i.id
@@ -26,7 +26,9 @@ export function storedActivation(path: string): Activation | undefined {
       `SELECT COUNT(*) AS count FROM storage_volumes v JOIN storage_volumes_config c ON c.storage_volume_id = v.id
        WHERE v.type = 2 AND c.key = 'snapshots.schedule' AND c.value <> ''`,
     );
-    return (volumes?.count ?? 0) > 0 ? 'scheduled volume snapshots' : undefined;
+    if ((volumes?.count ?? 0) > 0) return 'scheduled volume snapshots';
+    const hasTable = connection.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_repositories'") !== undefined;
+    return hasTable && connection.get('SELECT 1 FROM backup_repositories') !== undefined ? 'backup repositories' : undefined;
   } finally {
     connection.close();
   }

@@ -69,11 +69,12 @@ network, which is started and deleted.`,
   },
 });
 
-/** @param quiet Prints only the failures. */
+/** @param quiet Leaves out the checks that passed. */
 function printChecks({ metadata }: Operation, quiet: boolean): void {
-  for (const { kind, subject, error } of (metadata?.['checks'] ?? []) as BackupCheck[]) {
+  for (const { kind, subject, error, note } of (metadata?.['checks'] ?? []) as BackupCheck[]) {
     const check = `${kind} ${subject}`.trimEnd();
     if (error !== '') printLine(`FAILED  ${check}: ${error}`);
+    else if (note) printLine(`NOTE    ${check}: ${note}`);
     else if (!quiet) printLine(`OK      ${check}`);
   }
 }

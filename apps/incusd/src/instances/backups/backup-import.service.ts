@@ -11,13 +11,14 @@ import type { Operation } from '../../operations/operation.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { Uploads } from '../../volumes/backups/uploads.js';
-import { type RestoredVolume, unpackVolume } from '../../volumes/backups/volume-archive.js';
+import { type ArrivedBackup, type RestoredVolume, unpackVolume } from '../../volumes/backups/volume-archive.js';
 import { PendingNames } from '../core/pending-names.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
 import { insertVolumeRows } from '../create/volume-rows.js';
 import { type ImportOptions, type ImportPlan, ImportPlanner } from './import-planner.js';
 import { LAYOUTS } from './instance-backup-kind.js';
 import { resourcesOf } from '../core/instance-resources.js';
+import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 
 /** `POST /1.0/instances` with a backup as its body. */
 @Injectable()
@@ -42,40 +43,56 @@ export class BackupImportService {
         project: project.name,
         resources: resourcesOf({ project: project.name, name }),
         failure: 'Create instance from backup',
-        run: (signal) => this.carryOut(caller, plan, file, signal),
+        run: (signal) => this.carryOut(caller, plan, (to) => unpackVolume(arrivedOf(plan, file), to, signal), signal),
         over: this.names.reserve(project.name, name),
       };
     });
   }
 
-  private async carryOut(caller: Caller, plan: ImportPlan, file: string, signal: AbortSignal): Promise<void> {
+  /** The same for a backup without snapshots whose files `fill` brings. */
+  async createFrom(caller: Caller, backup: DescribedBackup, options: ImportOptions, fill: Fill, signal: AbortSignal): Promise<void> {
+    const plan = await this.planner.planDescribed(caller, backup, options);
+    const release = this.names.reserve(plan.instance.project.name, plan.instance.name);
+    await this.carryOut(caller, plan, (to) => to.create(fill), signal).finally(release);
+  }
+
+  private async carryOut(
+    caller: Caller,
+    plan: ImportPlan,
+    unpack: (to: RestoredVolume) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
     await this.writer.write(caller, plan, {
       snapshots: plan.snapshots.map(({ profiles: _profiles, ...snapshot }) => snapshot),
-      makeVolume: (made) => this.unpack(plan, file, made, signal),
+      makeVolume: (made) => unpack(this.restoredVolume(plan, made, signal)),
       insertVolumeRows: (tx) => insertVolumeRows(tx, plan, plan.volumeRows),
     });
     await this.writer.writePorts(plan);
   }
 
-  private async unpack(plan: ImportPlan, file: string, made: () => void, signal: AbortSignal): Promise<void> {
-    const { backup, ownerUid } = plan;
+  private restoredVolume(plan: ImportPlan, made: () => void, signal: AbortSignal): RestoredVolume {
+    const { ownerUid } = plan;
     const volume = { ...plan.volume, config: plan.volumeRows.volume.config };
-    const { optimized } = backup;
-    const arrived = { file, optimized, layout: LAYOUTS[volume.type], snapshots: plan.snapshots.map(({ name }) => name) };
     const checked =
       (fill: Fill): Fill =>
       async (directory, disk, keepsNode) => {
         await fill(directory, disk, keepsNode);
         await requireRoot(volume.type, directory);
       };
-    const to: RestoredVolume = {
+    return {
       create: (fill) => this.volumes.create(volume, checked(fill), ownerUid, () => undefined, signal).then(made),
       createSnapshot: (name, fill) => this.snapshots.create(volume, name, signal, checked(fill)),
       receive: (request) => this.volumes.receive(volume, request, ownerUid).then(made),
     };
-    await unpackVolume(arrived, to, signal);
   }
 }
+
+const arrivedOf = ({ backup, volume, snapshots }: ImportPlan, file: string): ArrivedBackup => ({
+  file,
+  optimized: backup.optimized,
+  layout: LAYOUTS[volume.type],
+  snapshots: snapshots.map(({ name }) => name),
+});
 
 async function requireRoot(type: InstanceType, directory: string): Promise<void> {
   const isWhole =

@@ -54,7 +54,11 @@ export class ImportPlanner {
 
   /** @param file The uploaded archive. @throws Fault */
   async plan(caller: Caller, file: string, options: ImportOptions): Promise<ImportPlan> {
-    const backup = await readBackupIndex(file, caller.signal);
+    return this.planDescribed(caller, await readBackupIndex(file, caller.signal), options);
+  }
+
+  /** @throws Fault */
+  async planDescribed(caller: Caller, backup: DescribedBackup, options: ImportOptions): Promise<ImportPlan> {
     await this.checks.runnable(typeOf(backup));
     await this.checks.raw(backup.config.container, { isArriving: true });
     return this.store.readNow((view) => this.planInstance(view, caller, backup, options));

@@ -41,6 +41,7 @@ import { VolumeTurns } from '../volume-turns.js';
 import { layoutOf } from './volume-backup-kind.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireCountedSize } from '../counted-size.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 
 type ImportedSnapshot = Omit<NewStorageVolumeSnapshot, 'volumeId'>;
 
@@ -75,12 +76,22 @@ export class VolumeImportService {
       const backup = await readVolumeBackupIndex(file, caller.signal);
       const plan = await this.store.read((view) => this.plan(view, caller, pool, backup, wantedName));
       const { volume } = plan;
+      if (volume.contentType === 'iso') throw invalid('Invalid volume content type name');
       return {
         ...shown(caller, pool, volume.name),
         description: 'Restoring custom volume backup',
         failure: 'Create custom volume from backup',
         run: (signal) => this.turns.run(volume, () => this.restore(caller, plan, file, signal)),
       };
+    });
+  }
+
+  /** The same for a backup without snapshots whose content `fill` brings. */
+  async createFrom(caller: Caller, { pool, name }: Target, backup: DescribedVolumeBackup, fill: Fill, signal: AbortSignal): Promise<void> {
+    const plan = await this.store.read((view) => this.plan(view, caller, pool, backup, name));
+    await this.turns.run(plan.volume, () => {
+      this.requireFree(caller, plan.volume);
+      return this.make(caller, plan, signal, (to) => to.create(fill));
     });
   }
 
@@ -186,7 +197,7 @@ export class VolumeImportService {
     const { driver } = this.mounts.usable(pool);
     checkBackend(backup, driver);
     const { contentType } = described;
-    if (!isVolumeContentType(contentType) || contentType === 'iso') throw invalid('Invalid volume content type name');
+    if (!isVolumeContentType(contentType)) throw invalid('Invalid volume content type name');
     const key = this.keyOf(view, caller, pool, name);
     if (findStorageVolume(view, key) !== undefined) throw conflict(`Volume ${quote(name)} already exists in pool ${quote(pool)}`);
     const now = new Date().toISOString();

@@ -56,6 +56,24 @@ export function lastScheduledMs(schedule: string, instanceId: number, { afterMs,
   return found.length === 0 ? undefined : Math.max(...found);
 }
 
+/** The first minute after a time that a schedule names, within 400 days. */
+export function nextScheduledMs(schedule: string, instanceId: number, afterMs: number): number | undefined {
+  const found = expressionsOf(schedule, instanceId).flatMap((fields) => nextMatchMs(fields, afterMs) ?? []);
+  return found.length === 0 ? undefined : Math.min(...found);
+}
+
+function nextMatchMs(fields: Fields, afterMs: number): number | undefined {
+  for (let ms = (Math.floor(afterMs / MINUTE_MS) + 1) * MINUTE_MS; ms < afterMs + SEARCHED_MS; ) {
+    const at = minuteOf(new Date(ms));
+    // A day may have 23 hours, so its last two are left to the next rounds.
+    if (!isOnDay(fields, at)) ms += (Math.max(0, 21 - at.hour) * 60 + 60 - at.minute) * MINUTE_MS;
+    else if (!isInHour(fields, at.hour)) ms += (60 - at.minute) * MINUTE_MS;
+    else if (isAtMinute(fields, at.minute)) return ms;
+    else ms += MINUTE_MS;
+  }
+  return undefined;
+}
+
 interface Period {
   readonly afterMs: number;
   readonly untilMs: number;

@@ -15,6 +15,7 @@ import type { Change, JudgedInstance } from './judged.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
 import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
 import { refuseWitness } from '../witnesses.js';
+import { refuseNewerKeys } from './newer-keys.js';
 
 /** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
 export function requireInstanceAllowed(view: View, { before, after }: Change<JudgedInstance>): void {
@@ -74,6 +75,7 @@ export function admitVolume(view: View, after: JudgedVolume, before?: StorageVol
   const known = before?.project === after.project ? before : undefined;
   requireShortLists([after.config], [before?.config ?? {}]);
   requireVolumeOptions(view, after, known?.config);
+  refuseNewerKeys(view, after.config);
   if (after.type !== 'custom') return;
   requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, { volume: { before: known, after } });
   if (isExclusive(after)) requireOneHolder(view, after, known);

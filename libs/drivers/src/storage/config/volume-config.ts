@@ -6,6 +6,7 @@ import { octalMode } from '@incus/api/values/file-mode.js';
 import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/values/value-checks.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { Config, PoolSpec, VolumeContent, VolumeSpec, VolumeType } from '../contract/specs.js';
+import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 
 /** Configuration keys that every storage driver has, and how a driver's own are checked beside them. */
 export type Rules = Readonly<Record<string, Check>>;
@@ -32,7 +33,7 @@ const CUSTOM_RULES: Rules = {
 const BLOCK_RULES: Rules = { 'security.shared': optional(isBool) };
 
 /** What a pool may preset for its volumes, without the prefix `volume.`. */
-const PRESET_RULES: Rules = { ...SNAPSHOT_RULES, ...CUSTOM_RULES, ...BLOCK_RULES };
+const PRESET_RULES: Rules = { ...SNAPSHOT_RULES, ...CUSTOM_RULES, ...BLOCK_RULES, ...BACKUP_RULES };
 
 /** The same keys as a pool has them, for volumes without a value of their own. */
 export const presets = (rules: Rules): Rules => Object.fromEntries(Object.entries(rules).map(([key, check]) => [`volume.${key}`, check]));
@@ -68,7 +69,7 @@ function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rule
   const custom = { filesystem: CUSTOM_RULES, block: BLOCK_RULES, iso: {} }[content];
   return {
     ...SNAPSHOT_RULES,
-    ...(type === 'custom' ? custom : {}),
+    ...(type === 'custom' ? { ...custom, ...BACKUP_RULES } : {}),
     ...(type === 'virtual-machine' || content !== 'filesystem' ? {} : { 'volatile.idmap.last': anything, 'volatile.idmap.next': anything }),
     ...(type === 'image' ? { 'volatile.rootfs.size': optional(isInt64) } : {}),
     ...driverRules,
@@ -109,7 +110,8 @@ export function withPoolPresets(
   for (const [poolKey, value] of Object.entries(pool)) {
     if (!poolKey.startsWith('volume.')) continue;
     const key = poolKey.slice('volume.'.length);
-    if (type !== 'custom' && (key === 'size' || Object.hasOwn(CUSTOM_RULES, key) || Object.hasOwn(BLOCK_RULES, key))) continue;
+    if (type !== 'custom' && (key === 'size' || [CUSTOM_RULES, BLOCK_RULES, BACKUP_RULES].some((rules) => Object.hasOwn(rules, key))))
+      continue;
     if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
     if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
     if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;

@@ -1,4 +1,5 @@
 import type { KeyTexts } from '@incus/api/values/key-text.js';
+import { BACKUP_TEXTS } from '@incus/api/values/backup-keys.js';
 
 /** Description and default of each volume key that all drivers have. Undefined: the key is accepted and has no effect. */
 export const VOLUME_TEXTS: KeyTexts = {
@@ -11,6 +12,7 @@ export const VOLUME_TEXTS: KeyTexts = {
   size: ['Size of the volume.', 'no limit; 10GiB for a disk'],
   'snapshots.expiry': ['Age at which new snapshots are deleted, such as `2w` or `1d 12H`.', 'never'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],
+  ...BACKUP_TEXTS,
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily` and so on.', 'never'],
 };
 

@@ -28,6 +28,8 @@ export interface Snapshots {
   areAtomic(pool: PoolSpec): Promise<boolean>;
   /** As {@link create}, for reading. @returns Undefined where that would copy the data: on `dir` and thick `lvm`. */
   capture(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Capture | undefined>;
+  /** Whether {@link capture} has a result. */
+  canCapture(pool: PoolSpec): Promise<boolean>;
   rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void>;
   /** Lets `work` change the files of a snapshot. `lxd-to-incus` corrects their owners this way. Safe to repeat. */
   rewrite(pool: PoolSpec, snapshot: SnapshotRef, work: (directory: string) => Promise<void>): Promise<void>;

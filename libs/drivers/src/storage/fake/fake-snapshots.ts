@@ -33,6 +33,10 @@ export class FakeSnapshots implements Snapshots {
     return Promise.resolve(undefined);
   }
 
+  canCapture(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     await this.steps.run('renameSnapshot');
     await rename(snapshotPath(pool, from), snapshotPath(pool, { ...from, snapshot: newName }));

@@ -81,6 +81,10 @@ export class TreeSnapshots implements Snapshots {
     }
   }
 
+  async canCapture(pool: PoolSpec): Promise<boolean> {
+    return (await this.parts.pools.trees(pool)).clonesAtOnce;
+  }
+
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     const target = snapshotPath(pool, { ...from, snapshot: newName });
     if (await exists(target)) throw alreadyThere('Snapshot', pool, target);

@@ -1,0 +1,56 @@
+import { Module } from '@nestjs/common';
+import { InstancesModule } from '../instances/instances.module.js';
+import { BackupJobsController } from './backup-jobs.controller.js';
+import { BackupRepositoriesController } from './backup-repositories.controller.js';
+import { BackupRepositoriesService } from './backup-repositories.service.js';
+import { BackupScheduler } from './backup-scheduler.js';
+import { BackupCatalog } from './core/backup-catalog.js';
+import { ResticRunner } from './core/restic-runner.js';
+import { JobRunner } from './job-runner.js';
+import { JobClaims } from './jobs/job-claims.js';
+import { JobWarnings } from './jobs/job-warnings.js';
+import { BackupMaker } from './making/backup-maker.js';
+import { DiskBackups } from './making/disk-backups.js';
+import { FileBackups } from './making/file-backups.js';
+import { SubjectDescriptions } from './making/subject-descriptions.js';
+import { SubjectHolds } from './making/subject-holds.js';
+import { MemberChores } from './member-chores.js';
+import { RepositoryBackupsController } from './repository-backups.controller.js';
+import { RepositoryBackupsService } from './repository-backups.service.js';
+import { BackupRestores } from './restoring/backup-restores.js';
+import { TrialRestores } from './restoring/trial-restores.js';
+import { ServerBackups } from './server/server-backups.js';
+import { RepositoryPruner } from './upkeep/repository-pruner.js';
+import { RepositoryVerifier } from './upkeep/repository-verifier.js';
+import { SourceChecks } from './upkeep/source-checks.js';
+import { OperationsModule } from '../operations/operations.module.js';
+import { ClockOf, systemClock } from '../clock.js';
+
+@Module({
+  imports: [InstancesModule, OperationsModule],
+  controllers: [BackupJobsController, BackupRepositoriesController, RepositoryBackupsController],
+  providers: [
+    BackupCatalog,
+    BackupMaker,
+    BackupRepositoriesService,
+    BackupRestores,
+    BackupScheduler,
+    DiskBackups,
+    FileBackups,
+    JobClaims,
+    JobRunner,
+    JobWarnings,
+    MemberChores,
+    RepositoryBackupsService,
+    RepositoryPruner,
+    RepositoryVerifier,
+    ResticRunner,
+    ServerBackups,
+    SourceChecks,
+    SubjectDescriptions,
+    SubjectHolds,
+    TrialRestores,
+    { provide: ClockOf.token, useValue: systemClock },
+  ],
+})
+export class BackupRepositoriesModule {}

@@ -1,0 +1,42 @@
+/** The tags by which a snapshot in a repository says what it holds. A new server needs nothing else to list the backups. */
+import type { BackupSubjectType, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { ResticSnapshot, SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
+import type { SubjectName } from './subjects.js';
+
+export const BACKUP_TAG = 'incus';
+/** Instead, of a pass over files that may be changing. It is never listed, and the next prune removes it. */
+export const DRAFT_TAG = 'incus-draft';
+/** Instead, of what a repair has left of a backup. */
+export const DAMAGED_TAG = 'incus-damaged';
+
+const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'server'];
+
+export function labelsOf({ type, project, name, pool }: SubjectName, series: string, member: string): SnapshotLabels {
+  // restic splits tags at commas.
+  const fields = Object.entries({ type, project, name, pool, member }).map(([key, value]) => `incus-${key}=${encodeURIComponent(value)}`);
+  return { host: series, tags: [BACKUP_TAG, ...fields] };
+}
+
+export const asDraft = ({ host, tags }: SnapshotLabels): SnapshotLabels => ({
+  host,
+  tags: tags.map((tag) => (tag === BACKUP_TAG ? DRAFT_TAG : tag)),
+});
+
+/** Undefined for a snapshot of another program. */
+export function backupOf({ id, tags, time, size, added }: ResticSnapshot): RepositoryBackup | undefined {
+  const fields = new URLSearchParams(tags.filter((tag) => tag.startsWith('incus-')).join('&'));
+  const field = (key: string): string => fields.get(`incus-${key}`) ?? '';
+  const type = TYPES.find((known) => known === field('type'));
+  if (type === undefined) return undefined;
+  return {
+    id,
+    type,
+    project: field('project'),
+    name: field('name'),
+    pool: field('pool'),
+    location: field('member'),
+    created_at: time,
+    size,
+    added,
+  };
+}

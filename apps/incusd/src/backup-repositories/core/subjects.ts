@@ -1,0 +1,84 @@
+import { createHash } from 'node:crypto';
+import type { BackupSubjectType } from '@incus/api/storage/backup-repository.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { backedUpIds } from '@incus/db/repositories/backup-jobs.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import type { View } from '@incus/db/store/store.js';
+import { link } from '../../access/caller.js';
+import { rootDisk } from '../../instances/core/device-selectors.js';
+
+/** How a backup names what it holds. */
+export interface SubjectName {
+  readonly type: BackupSubjectType;
+  readonly project: string;
+  readonly name: string;
+  readonly pool: string;
+}
+
+interface Common extends SubjectName {
+  readonly id: number;
+  /** With the keys of profiles. */
+  readonly config: ConfigMap;
+  readonly createdAt: string;
+  /** The member that can back it up. Undefined: any. */
+  readonly nodeId: number | undefined;
+}
+
+/** An instance or a custom volume, as its backups see it. */
+export type Subject = Common &
+  ({ readonly kind: 'instance'; readonly instance: InstanceRecord } | { readonly kind: 'volume'; readonly volume: StorageVolumeRecord });
+
+export const SERVER_NAME: SubjectName = { type: 'server', project: '', name: '', pool: '' };
+
+export function instanceSubject(instance: InstanceRecord): Subject {
+  const { id, type, project, name, createdAt, nodeId, expandedConfig: config } = instance;
+  const pool = rootDisk(instance.expandedDevices)[1]['pool'] ?? '';
+  return { kind: 'instance', instance, id, type, project, name, pool, config, createdAt, nodeId };
+}
+
+export function volumeSubject(view: View, volume: StorageVolumeRecord): Subject {
+  const { id, project, name, pool, config, createdAt } = volume;
+  // In a shared pool, only the member that runs its user sees all writes.
+  const nodeId = volume.nodeId ?? attachmentsOf(view, volume).find(isOfRunning)?.instance.nodeId;
+  return { kind: 'volume', volume, id, type: 'custom', project, name, pool, config, createdAt, nodeId };
+}
+
+/** As it is now. */
+export function findSubject(view: View, { kind, id }: Pick<Subject, 'kind' | 'id'>): Subject | undefined {
+  const instance = kind === 'instance' ? findInstanceById(view, id) : undefined;
+  const volume = kind === 'volume' ? findVolumeById(view, id) : undefined;
+  return (instance && instanceSubject(instance)) ?? (volume?.type === 'custom' ? volumeSubject(view, volume) : undefined);
+}
+
+/** All that have a job, or may have keys for backups. */
+export function listSubjects(view: View): Subject[] {
+  const { instances, volumes } = backedUpIds(view);
+  return [
+    ...instances.flatMap((id) => findSubject(view, { kind: 'instance', id }) ?? []),
+    ...volumes.flatMap((id) => findSubject(view, { kind: 'volume', id }) ?? []),
+  ];
+}
+
+export const hasDisk = (subject: Subject): boolean =>
+  subject.kind === 'instance' ? subject.type === 'virtual-machine' : subject.volume.contentType !== 'filesystem';
+
+/** For people: `default/web`, or `default/fast/data` for a volume. */
+export const shownName = ({ type, project, pool, name }: SubjectName): string =>
+  type === 'server' ? 'server' : [project, ...(type === 'custom' ? [pool] : []), name].join('/');
+
+export const urlOf = ({ kind, project, pool, name }: Subject): string =>
+  kind === 'instance' ? link(project, 'instances', name) : link(project, 'storage-pools', pool, 'volumes', 'custom', name);
+
+/**
+ * Backups of one series count together for `backups.keep`. An object that only has the name of an earlier one begins a new series, so it
+ * never expires the backups of that one. A restored object continues its series.
+ */
+export function seriesOf(subject: SubjectName & Pick<Subject, 'createdAt'>): string {
+  const birth = createHash('sha256')
+    .update(String(Date.parse(subject.createdAt)))
+    .digest('hex')
+    .slice(0, 8);
+  return `${shownName(subject).split('/').map(encodeURIComponent).join('/')}@${birth}`;
+}

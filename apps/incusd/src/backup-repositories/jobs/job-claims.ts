@@ -1,0 +1,123 @@
+import { Injectable } from '@nestjs/common';
+import type { Clock } from '@incus/base/clock.js';
+import { conflict, notFound, publicMessageOf } from '@incus/base/fault.js';
+import {
+  type BackupJobRecord,
+  type BackupJobState,
+  ensureBackupJob,
+  findBackupJob,
+  listBackupJobs,
+  updateBackupJob,
+} from '@incus/db/repositories/backup-jobs.repository.js';
+import { findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { ClockOf } from '../../clock.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { jobsAtOnce } from '../core/repository-config.js';
+import { Slots } from '../core/slots.js';
+import { type Job, keyOf, shownJob, textOf } from './job-plans.js';
+
+const INTERRUPTED = 'The daemon stopped, or lost contact with the cluster, before the end';
+/** A member that is silent for so long no longer holds its jobs. */
+const LOST_AFTER_MS = 300_000;
+const ERROR_LENGTH_MAX = 2000;
+
+/** A job runs only under a claim in the database, so never on two members at once, whichever leads the cluster. */
+@Injectable()
+export class JobClaims {
+  /** Keys of the jobs that this daemon has claimed, or is about to. */
+  private readonly own = new Set<string>();
+  private readonly slots = new Map<number, Slots>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @ClockOf private readonly clock: Clock,
+  ) {}
+
+  /** Waits until this member runs fewer than `limits.jobs` jobs of the repository. */
+  inSlot<T>({ repository }: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const size = (): number => jobsAtOnce(this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? repository);
+    const slots = this.slots.get(repository.id) ?? new Slots(size);
+    this.slots.set(repository.id, slots);
+    return slots.run(signal, work);
+  }
+
+  /** Whether a member has claimed the job, and may still be at work. */
+  isTaken(job: Job, state: BackupJobState | undefined): boolean {
+    const runnerId = state?.runnerId ?? null;
+    if (runnerId === null) return false;
+    if (runnerId === this.thisMember.id) return this.own.has(textOf(keyOf(job)));
+    const runner = this.peers.find(runnerId);
+    return runner !== undefined && (this.peers.isReachable(runner) || this.peers.silentMs(runner.identity?.member ?? '') < LOST_AFTER_MS);
+  }
+
+  /**
+   * Runs `work` under the claim, and records how it ended. A cancelled run leaves no trace.
+   * @param isWanted Judges the job's state in the transaction that claims it.
+   * @returns Undefined when it is not wanted. @throws Fault `conflict` while it runs already
+   */
+  async run<T>(
+    job: Job,
+    { signal, isWanted }: { readonly signal: AbortSignal; readonly isWanted?: (state: BackupJobState) => boolean },
+    work: (before: BackupJobState) => Promise<T>,
+  ): Promise<T | undefined> {
+    const key = textOf(keyOf(job));
+    if (this.own.has(key)) throw running(job);
+    this.own.add(key);
+    try {
+      const startedAt = this.now();
+      const before = await this.claim(job, startedAt, isWanted);
+      if (before === undefined) return undefined;
+      const result = await work(before).catch(async (error: unknown) => {
+        const failure = { failedAt: this.now(), error: publicMessageOf(error).slice(0, ERROR_LENGTH_MAX) };
+        await this.release(job, startedAt, signal.aborted ? {} : failure);
+        throw error;
+      });
+      await this.release(job, startedAt, { coveredUntil: startedAt, succeededAt: startedAt, failedAt: null, error: '' });
+      return result;
+    } finally {
+      this.own.delete(key);
+    }
+  }
+
+  /** Releases the claims of an earlier daemon on this member, and those whose end could not be written. */
+  async releaseInterrupted(): Promise<void> {
+    const isLeft = (job: BackupJobRecord): boolean => job.runnerId === this.thisMember.id && !this.own.has(textOf(job));
+    if (!this.store.readNow(listBackupJobs).some(isLeft)) return;
+    await this.store.transaction(async (tx) => {
+      for (const job of listBackupJobs(tx).filter(isLeft)) updateBackupJob(tx, { ...job, runnerId: null, error: INTERRUPTED });
+    });
+  }
+
+  private claim(job: Job, startedAt: string, isWanted?: (state: BackupJobState) => boolean): Promise<BackupJobState | undefined> {
+    const runnerId = this.thisMember.id;
+    return this.store.transaction(async (tx) => {
+      const found = ensureBackupJob(tx, keyOf(job), startedAt);
+      if (found === undefined) throw notFound(`The repository or the object of the ${shownJob(job)} has been deleted`);
+      const isTaken = found.runnerId !== runnerId && this.isTaken(job, found);
+      if (isWanted !== undefined && (isTaken || !isWanted(found))) return undefined;
+      if (isTaken) throw running(job);
+      const before = found.runnerId === null ? found : { ...found, error: INTERRUPTED };
+      updateBackupJob(tx, { ...before, runnerId, startedAt });
+      return before;
+    });
+  }
+
+  private release(job: Job, startedAt: string, outcome: Partial<BackupJobState>): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      const found = findBackupJob(tx, keyOf(job));
+      if (found?.runnerId === this.thisMember.id && found.startedAt === startedAt)
+        updateBackupJob(tx, { ...found, ...outcome, runnerId: null });
+    });
+  }
+
+  private now(): string {
+    return new Date(this.clock.nowMs()).toISOString();
+  }
+}
+
+const running = (job: Job) => conflict(`A ${shownJob(job)} is running already in repository "${job.repository.name}"`);

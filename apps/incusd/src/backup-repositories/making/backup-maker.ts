@@ -1,0 +1,64 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom } from '@incus/base/fault.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { findBackupRepository, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { readBack } from '@incus/drivers/restic/restore-volume.js';
+import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { hasDisk, SERVER_NAME, seriesOf, type Subject } from '../core/subjects.js';
+import type { BackupOrder } from '../core/work-order.js';
+import { ServerBackups } from '../server/server-backups.js';
+import { DiskBackups } from './disk-backups.js';
+import { FileBackups } from './file-backups.js';
+
+/** Makes one backup. A subject that is undefined is the control plane. */
+@Injectable()
+export class BackupMaker {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(FileBackups) private readonly files: FileBackups,
+    @Inject(DiskBackups) private readonly disks: DiskBackups,
+    @Inject(ServerBackups) private readonly server: ServerBackups,
+  ) {}
+
+  series(subject: Subject | undefined): string {
+    return subject === undefined ? this.server.series() : seriesOf(subject);
+  }
+
+  async make(subject: Subject | undefined, order: BackupOrder): Promise<RepositoryBackup> {
+    const createdAt = new Date().toISOString();
+    const saved = await (subject === undefined
+      ? this.server.save(order)
+      : (hasDisk(subject) ? this.disks : this.files).save(subject, order));
+    if (order.repository.damage !== undefined) await this.prove(saved, order);
+    const { type, project, name, pool } = subject ?? SERVER_NAME;
+    return {
+      id: saved.id,
+      type,
+      project,
+      name,
+      pool,
+      location: this.thisMember.name,
+      created_at: createdAt,
+      size: saved.size,
+      added: saved.added,
+    };
+  }
+
+  /** restic does not store again what its index has, so a new backup may consist of damaged data. */
+  private async prove({ id }: SavedSnapshot, { repository, restic, progress, signal }: BackupOrder): Promise<void> {
+    progress.say('Reading the backup back, because the repository is damaged');
+    try {
+      await readBack(restic, id, signal);
+    } catch (error) {
+      await this.store.transaction(async (tx) => {
+        const damage = findBackupRepository(tx, repository.name)?.damage;
+        if (damage !== undefined) setRepositoryDamage(tx, repository.id, { ...damage, backups: [...damage.backups, id] });
+      });
+      throw faultFrom(`The new backup cannot be read. Run "incus backup verify ${repository.name} --repair"`, error);
+    }
+  }
+}

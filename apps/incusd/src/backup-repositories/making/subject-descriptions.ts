@@ -1,0 +1,64 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
+import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
+import { describeForBackup } from '../../instances/listing/backup-description.js';
+import { InstancesService } from '../../instances/listing/instances.service.js';
+import { SpecBuilder } from '../../instances/spec/spec-builder.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { describeVolume } from '../../storage/volume-backups/volume-backup-render.js';
+import { StoreOf } from '../../store.port.js';
+import type { UsablePool } from '../../volumes/usable-pool.js';
+import { labelsOf } from '../core/backup-labels.js';
+import { findSubject, seriesOf, shownName, type Subject } from '../core/subjects.js';
+
+export interface Description {
+  readonly subject: Subject;
+  readonly volume: StorageVolumeRecord;
+  readonly pool: UsablePool;
+  readonly labels: SnapshotLabels;
+  /** `index.yaml`, as in an export without snapshots. */
+  readonly index: string;
+}
+
+/** What a backup says about its instance or volume. */
+@Injectable()
+export class SubjectDescriptions {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+  ) {}
+
+  /** Of the subject as it is now. @throws Fault `conflict` when it is no longer here under this name */
+  of(given: Subject): Description {
+    return this.store.readNow((view) => {
+      const subject = findSubject(view, given);
+      const { id: memberId, name: member } = this.thisMember;
+      if (
+        subject === undefined ||
+        shownName(subject) !== shownName(given) ||
+        subject.pool !== given.pool ||
+        (subject.nodeId ?? memberId) !== memberId
+      )
+        throw conflict(`${shownName(given)} was deleted, renamed or moved during its backup`);
+      const pool = this.mounts.usable(subject.pool);
+      const common = { name: subject.name, backend: pool.driver.definition.name, pool: subject.pool, snapshots: [], optimized: false };
+      const labels = labelsOf(subject, seriesOf(subject), member);
+      if (subject.kind === 'volume') {
+        const index = backupIndexYaml({ ...common, type: 'custom', config: describeVolume(view, subject.volume, false) });
+        return { subject, volume: subject.volume, pool, labels, index };
+      }
+      const { instance: record } = subject;
+      const volume = this.specs.volumeOf(record);
+      const config = describeForBackup(view, { record, rendered: this.instances.render(record), volume, withSnapshots: false, memberId });
+      const index = backupIndexYaml({ ...common, type: record.type, config });
+      return { subject, volume: getStorageVolume(view, volume), pool, labels, index };
+    });
+  }
+}

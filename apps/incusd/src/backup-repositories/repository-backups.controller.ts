@@ -1,0 +1,73 @@
+import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
+import type { RepositoryBackupRestorePost, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import { RepositoryBackupRestorePostSchema, RepositoryBackupsPostSchema } from '@incus/api/storage/backup-repository.schema.js';
+import type { Caller } from '../access/caller.js';
+import { filtered } from '../http/list.js';
+import { accepted, acceptedElsewhere, raw, type Reply, sync } from '../http/reply.js';
+import { CallerOf, Json, PathName, QueryOf } from '../http/request.js';
+import { BackupCatalog } from './core/backup-catalog.js';
+import { ResticRunner } from './core/restic-runner.js';
+import { RepositoryBackupsService } from './repository-backups.service.js';
+import { pullFile } from './restoring/backup-files.js';
+import { BackupRestores } from './restoring/backup-restores.js';
+
+/** The services judge the caller's rights, because only the body or the backup says what the request is about. */
+@Controller('1.0/x-backup-repositories/:name/backups')
+export class RepositoryBackupsController {
+  constructor(
+    @Inject(RepositoryBackupsService) private readonly backups: RepositoryBackupsService,
+    @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
+    @Inject(BackupRestores) private readonly restores: BackupRestores,
+    @Inject(ResticRunner) private readonly restics: ResticRunner,
+  ) {}
+
+  @Get()
+  async list(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
+    const given = (key: string): string => query.get(key) ?? '';
+    const backups = await this.backups.list(caller, name, { type: given('type'), name: given('name'), pool: given('pool') });
+    return sync(filtered(backups, given('filter')));
+  }
+
+  @Post()
+  async create(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @QueryOf query: URLSearchParams,
+    @Json(RepositoryBackupsPostSchema) post: RepositoryBackupsPost,
+  ): Promise<Reply> {
+    return acceptedElsewhere(await this.backups.create(caller, name, post, Boolean(query.get('target'))));
+  }
+
+  @Get(':id')
+  async get(@CallerOf caller: Caller, @PathName('name') name: string, @PathName('id') id: string): Promise<Reply> {
+    return sync((await this.catalog.find(caller, name, id)).backup);
+  }
+
+  @Delete(':id')
+  async remove(@CallerOf caller: Caller, @PathName('name') name: string, @PathName('id') id: string): Promise<Reply> {
+    return accepted(await this.backups.remove(caller, name, id));
+  }
+
+  @Post(':id/restore')
+  async restore(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @PathName('id') id: string,
+    @Json(RepositoryBackupRestorePostSchema) post: RepositoryBackupRestorePost,
+  ): Promise<Reply> {
+    return accepted(this.restores.begin(caller, await this.catalog.find(caller, name, id), post));
+  }
+
+  @Get(':id/files')
+  async file(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @PathName('id') id: string,
+    @QueryOf query: URLSearchParams,
+  ): Promise<Reply> {
+    const found = await this.catalog.find(caller, name, id);
+    const file = await this.restics.query(caller.signal, () => pullFile(found, query.get('path') ?? '', caller.signal));
+    const length = file.size === undefined ? {} : { contentLength: file.size };
+    return raw({ body: file.body, ...length, headers: { 'X-Incus-Type': file.size === undefined ? 'directory' : 'file' } });
+  }
+}

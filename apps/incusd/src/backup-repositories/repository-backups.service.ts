@@ -1,0 +1,105 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid } from '@incus/base/fault.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
+import type { RepositoryBackup, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects.repository.js';
+import { getStorageVolume, membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { forgetSnapshots } from '@incus/drivers/restic/restic-upkeep.js';
+import { type Caller, link } from '../access/caller.js';
+import { type Peers, PeersOf } from '../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import type { Operation } from '../operations/operation.js';
+import { OperationsService } from '../operations/operations.service.js';
+import { StoreOf } from '../store.port.js';
+import { COLLECTION } from './backup-repositories.service.js';
+import { BackupCatalog } from './core/backup-catalog.js';
+import { demandBackupsOf, repositoryFor, requireGiven } from './core/backup-rights.js';
+import { instanceSubject, SERVER_NAME, type Subject, volumeSubject } from './core/subjects.js';
+import { progressOf } from './core/work-order.js';
+import { JobRunner } from './job-runner.js';
+
+/** Empty: any. */
+export type BackupFilter = Pick<RepositoryBackupsPost, 'type' | 'name' | 'pool'>;
+
+/** Lists, makes and deletes the backups in a repository. */
+@Injectable()
+export class RepositoryBackupsService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
+    @Inject(JobRunner) private readonly jobs: JobRunner,
+  ) {}
+
+  async list(caller: Caller, repository: string, wanted: BackupFilter): Promise<RepositoryBackup[]> {
+    checkType(wanted.type);
+    const volumeProject = this.store.readNow((view) => volumesHome(view, caller.project));
+    return (await this.catalog.list(caller, repository)).filter(({ type, project, name, pool }) => {
+      const kind = type === 'custom' || type === 'server' ? type : 'instance';
+      const isOfProject = kind === 'server' ? wanted.type === kind : project === (kind === 'custom' ? volumeProject : caller.project);
+      const fits = (value: string, asked: string): boolean => asked === '' || asked === value;
+      return (caller.allProjects || isOfProject) && fits(kind, wanted.type) && fits(name, wanted.name) && fits(pool, wanted.pool);
+    });
+  }
+
+  /** The member that has the instance or volume makes the backup. @param isTargeted The request names this member. */
+  async create(caller: Caller, name: string, post: RepositoryBackupsPost, isTargeted: boolean): Promise<OperationRecord> {
+    checkType(post.type);
+    const { repository, subject } = await this.store.read((view) => ({
+      repository: repositoryFor(view, caller, name),
+      subject: this.subjectOf(view, caller, name, post, isTargeted),
+    }));
+    const owner = subject?.nodeId === undefined || subject.nodeId === this.thisMember.id ? undefined : this.peers.find(subject.nodeId);
+    if (owner === undefined)
+      return this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full }).asStarted;
+    if (caller.identity.kind === 'member') throw conflict(`${quote(post.name)} is on cluster member ${quote(owner.name)}`);
+    const path = link(caller.project, COLLECTION, name, 'backups');
+    return this.peers.ask<OperationRecord>(owner, { method: 'POST', path, body: post }, caller);
+  }
+
+  /** The next prune frees its space. */
+  async remove(caller: Caller, name: string, id: string): Promise<Operation> {
+    const { restic, backup } = await this.catalog.find(caller, name, id);
+    return this.operations.begin(caller, {
+      description: 'Deleting backup from repository',
+      project: backup.type === 'server' ? '' : caller.project,
+      cancellable: true,
+      run: (operation, signal) => forgetSnapshots(restic, [backup.id], { signal, onLocked: progressOf(operation).onLocked }),
+    });
+  }
+
+  /** @returns Undefined for the control plane. */
+  private subjectOf(view: View, caller: Caller, repository: string, post: RepositoryBackupsPost, isTargeted: boolean): Subject | undefined {
+    const { type, name, pool } = post;
+    if (type === 'server') {
+      demandBackupsOf(caller, SERVER_NAME);
+      if (name !== '' || pool !== '') throw invalid('A backup of the control plane takes no name and no pool');
+      return undefined;
+    }
+    const project = type === 'custom' ? volumesHome(view, caller.project) : caller.project;
+    demandBackupsOf(caller, { type: type === 'custom' ? type : 'container', project, name, pool });
+    if (name === '' || (pool === '') === (type === 'custom')) throw invalid('Name an instance, or a custom volume and its pool');
+    requireGiven(view, project, repository);
+    if (type !== 'custom') return instanceSubject(getInstance(view, project, name));
+    const key = { pool, project, type, name } as const;
+    const isHere = isTargeted || caller.identity.kind === 'member';
+    if (!isHere && membersOfVolume(view, key).length > 1)
+      throw conflict('Storage volume found on more than one cluster member. Please target a specific member');
+    return volumeSubject(view, getStorageVolume(view, { ...key, nodeId: isHere ? this.thisMember.id : undefined }));
+  }
+}
+
+/** The backups of a project that is gone can still be listed. */
+function volumesHome(view: View, name: string): string {
+  const project = findProject(view, name);
+  return project === undefined ? name : effectiveProjectOf(project, 'storage.volumes');
+}
+
+function checkType(type: string): void {
+  if (!['', 'instance', 'custom', 'server'].includes(type)) throw invalid(`Invalid type ${quote(type)}: use instance, custom or server`);
+}

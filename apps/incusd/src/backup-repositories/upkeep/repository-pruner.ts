@@ -1,0 +1,60 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { keepRulesOf } from '@incus/api/values/keep-policy.js';
+import type { Store } from '@incus/db/store/store.js';
+import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
+import { applyRules, forgetSnapshots, prune } from '@incus/drivers/restic/restic-upkeep.js';
+import { StoreOf } from '../../store.port.js';
+import { BACKUP_TAG, DRAFT_TAG } from '../core/backup-labels.js';
+import { isGiven } from '../core/backup-rights.js';
+import { listSubjects } from '../core/subjects.js';
+import type { WorkOrder } from '../core/work-order.js';
+import { BackupMaker } from '../making/backup-maker.js';
+
+/** A backup may still be about to build on a younger draft. */
+const DRAFT_MS = 7 * 86_400_000;
+
+/** Removes the backups that `backups.keep` does not keep, and frees their space. Those of objects that are gone stay. */
+@Injectable()
+export class RepositoryPruner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(BackupMaker) private readonly maker: BackupMaker,
+  ) {}
+
+  async prune({ repository, restic, progress, signal }: WorkOrder): Promise<void> {
+    // The rules would keep a damaged backup in place of a sound one.
+    if (repository.damage !== undefined)
+      throw conflict(`${restic.shown} is damaged. Run "incus backup verify ${repository.name} --repair" first`);
+    const run = { signal, onLocked: progress.onLocked };
+    progress.say('Removing expired backups');
+    const backups = await listSnapshots(restic, [BACKUP_TAG], signal);
+    const latest = new Map(backups.map(({ host, time }) => [host, time]));
+    for (const [policy, series] of await this.seriesByPolicy(repository)) {
+      const [rules, hosts] = [keepRulesOf(policy), series.filter((host) => latest.has(host))];
+      if (rules.length > 0) await applyRules(restic, { hosts, tag: BACKUP_TAG, rules }, run);
+    }
+    const drafts = (await listSnapshots(restic, [DRAFT_TAG], signal)).filter(
+      ({ host, time }) => time < (latest.get(host) ?? '') || Date.parse(time) < Date.now() - DRAFT_MS,
+    );
+    await forgetSnapshots(
+      restic,
+      drafts.map(({ id }) => id),
+      run,
+    );
+    progress.say('Freeing space');
+    await prune(restic, run);
+  }
+
+  private seriesByPolicy({ name, config }: WorkOrder['repository']): Promise<Map<string, string[]>> {
+    return this.store.read((view) => {
+      const found = new Map([[config['server.keep'] ?? '', [this.maker.series(undefined)]]]);
+      for (const subject of listSubjects(view)) {
+        const { 'backups.repository': wanted, 'backups.keep': policy = '' } = subject.config;
+        if (wanted === name && isGiven(view, subject.project, name))
+          found.set(policy, [...(found.get(policy) ?? []), this.maker.series(subject)]);
+      }
+      return found;
+    });
+  }
+}

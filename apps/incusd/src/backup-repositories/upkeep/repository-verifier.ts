@@ -1,0 +1,107 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
+import type { BackupCheck, BackupRepositoryVerifyPost, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type RepositoryDamage, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
+import { checkRepository, type Damage, dropDamagedData, salvage } from '@incus/drivers/restic/restic-upkeep.js';
+import { readBack } from '@incus/drivers/restic/restore-volume.js';
+import type { Caller } from '../../access/caller.js';
+import { StoreOf } from '../../store.port.js';
+import { allBackups } from '../core/backup-catalog.js';
+import { BACKUP_TAG, DAMAGED_TAG } from '../core/backup-labels.js';
+import { shownName } from '../core/subjects.js';
+import type { WorkOrder } from '../core/work-order.js';
+import { TrialRestores } from '../restoring/trial-restores.js';
+import { SourceChecks } from './source-checks.js';
+
+type Report = (check: BackupCheck) => void;
+
+/** Proves that the backups of a repository can be restored. */
+@Injectable()
+export class RepositoryVerifier {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(SourceChecks) private readonly sources: SourceChecks,
+    @Inject(TrialRestores) private readonly trials: TrialRestores,
+  ) {}
+
+  /** @param show Gets the checks at the end, also when that is a failure. @throws Fault when a check fails */
+  async verify(post: BackupRepositoryVerifyPost, order: WorkOrder, show: (checks: readonly BackupCheck[]) => void): Promise<void> {
+    const checks: BackupCheck[] = [];
+    const report: Report = (check) => void checks.push(check);
+    try {
+      // First, so that a wrong name is refused before all data is read.
+      if (post.restore && order.caller !== undefined) await this.tryRestores(order.caller, post.name, order, report);
+      await this.checkData(post.repair, order, report);
+      checks.push(...(await this.sources.checkAll(order)));
+    } finally {
+      show(checks);
+    }
+    const failed = checks.filter(({ error }) => error !== '');
+    if (failed[0] !== undefined)
+      throw new Fault('internal', `${failed.length} of ${checks.length} checks failed, first ${failed[0].subject}: ${failed[0].error}`);
+  }
+
+  private async checkData(repairs: boolean, order: WorkOrder, report: Report): Promise<void> {
+    const { repository, restic, progress, signal } = order;
+    const run = { signal, onLocked: progress.onLocked, onShare: (share: number) => progress.step('Reading all data')(share, 1) };
+    const common = { kind: 'repository', subject: repository.name } as const;
+    progress.say('Checking the repository');
+    let damage = await checkRepository(restic, run);
+    let note = '';
+    if (damage !== undefined) {
+      // At once: the search below takes long, and new backups must not build on damaged data meanwhile.
+      await this.record(order, { text: damage.text, backups: repository.damage?.backups ?? [] });
+      if (repairs) await dropDamagedData(restic, damage, run);
+      const lost = await this.unreadable(damage, order, repairs, report);
+      if (repairs) {
+        await salvage(restic, lost, { from: BACKUP_TAG, to: DAMAGED_TAG }, run);
+        note = `Repaired: ${damage.text}`;
+        damage = await checkRepository(restic, run);
+      }
+    }
+    if (damage === undefined && (repository.damage !== undefined || note !== '')) await this.record(order, undefined);
+    const advice = repairs ? '' : `. Run "incus backup verify ${repository.name} --repair"`;
+    report({ ...common, error: damage === undefined ? '' : `${damage.text}${advice}`, note });
+  }
+
+  /** Reads each backup, and takes those that fail out of the lists. @returns their IDs */
+  private async unreadable({ text }: Damage, order: WorkOrder, repairs: boolean, report: Report): Promise<string[]> {
+    const { restic, progress, signal } = order;
+    const backups = await allBackups(restic, signal);
+    const lost: string[] = [];
+    for (const [index, backup] of backups.entries()) {
+      progress.step('Looking for damaged backups')(index, backups.length);
+      await readBack(restic, backup.id, signal).catch((error: unknown) => {
+        if (!failedBy(error, 'other')) throw error;
+        lost.push(backup.id);
+        const subject = `${shownName(backup)} of ${backup.created_at} (${backup.id.slice(0, 8)})`;
+        const removed = { error: '', note: `It cannot be read. What is left of it has the tag ${DAMAGED_TAG} in restic` };
+        report({ kind: 'backup', subject, ...(repairs ? removed : { error: 'It cannot be read, and is no longer listed', note: '' }) });
+      });
+    }
+    await this.record(order, { text, backups: lost });
+    return lost;
+  }
+
+  private async tryRestores(caller: Caller, name: string, order: WorkOrder, report: Report): Promise<void> {
+    const { repository, restic, signal } = order;
+    const latest = new Map<string, RepositoryBackup>();
+    for (const backup of await allBackups(restic, signal))
+      if (backup.project === caller.project && backup.type !== 'custom' && [backup.name, ''].includes(name))
+        latest.set(backup.name, backup);
+    if (latest.size === 0)
+      throw notFound(`${restic.shown} has no backup of ${name === '' ? 'an instance' : quote(name)} in project ${quote(caller.project)}`);
+    for (const backup of latest.values()) {
+      const error = await this.trials.try(caller, { repository, restic, backup }, order).then(() => '', publicMessageOf);
+      signal.throwIfAborted();
+      report({ kind: 'restore', subject: shownName(backup), error, note: '' });
+    }
+  }
+
+  private record({ repository }: WorkOrder, damage: RepositoryDamage | undefined): Promise<void> {
+    return this.store.transaction(async (tx) => setRepositoryDamage(tx, repository.id, damage));
+  }
+}

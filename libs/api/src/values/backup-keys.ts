@@ -1,0 +1,31 @@
+/** The keys that instances, profiles and custom volumes have for backups in a repository. */
+import { scheduleError } from './cron.js';
+import { quote } from './go-text.js';
+import { keepPolicyError } from './keep-policy.js';
+import { type Check, isBool, optional } from './value-checks.js';
+
+const ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly', '@never'];
+
+export const isBackupSchedule: Check = optional((value) => scheduleError(value, ALIASES));
+
+export const isRepositoryName: Check = (value) =>
+  /^[A-Za-z0-9][\w.-]{0,62}$/.test(value)
+    ? undefined
+    : `Invalid repository name ${quote(value)}: use 1 to 63 letters, digits, dots, hyphens and underscores, and begin with a letter or digit`;
+
+export const BACKUP_RULES = {
+  'backups.keep': keepPolicyError,
+  'backups.quiesce': optional(isBool),
+  'backups.repository': optional(isRepositoryName),
+  'backups.schedule': isBackupSchedule,
+} as const satisfies Readonly<Record<string, Check>>;
+
+export const BACKUP_TEXTS = {
+  'backups.keep': ['Backups that stay in `backups.repository`, such as `7d,4w,12m`: the last of 7 days, 4 weeks and 12 months.', 'all'],
+  'backups.quiesce': [
+    "Flushes a VM's file systems for a backup, and freezes a container where the pool has no instant snapshots.",
+    '`true`',
+  ],
+  'backups.repository': ['The backup repository for `backups.schedule` and `backups.keep`.', 'none'],
+  'backups.schedule': ['Schedule for backups to `backups.repository`: a cron expression, or `@hourly`, `@daily` and so on.', 'never'],
+} as const;

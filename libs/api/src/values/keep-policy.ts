@@ -1,0 +1,34 @@
+/** `backups.keep`: which backups stay, such as `7d,4w,12m`. The rules are those of `restic forget`. */
+import { quote } from './go-text.js';
+
+const UNITS = { '': 'last', h: 'hourly', d: 'daily', w: 'weekly', m: 'monthly', y: 'yearly' } as const;
+
+export interface KeepRule {
+  readonly unit: (typeof UNITS)[keyof typeof UNITS];
+  readonly count: number;
+}
+
+/** @returns No rule for an empty value, which keeps all; a text for an invalid one. */
+function parse(value: string): KeepRule[] | string {
+  const rules: KeepRule[] = [];
+  for (const part of value.trim() === '' ? [] : value.split(',')) {
+    const [, count, letter = ''] = /^\s*([1-9]\d{0,5})([hdwmy]?)\s*$/.exec(part) ?? [];
+    if (count === undefined)
+      return `Invalid rule ${quote(part)}: use a count of the latest backups, or one with h, d, w, m (months) or y, such as 3,7d,4w`;
+    const unit = UNITS[letter as keyof typeof UNITS];
+    if (rules.some((rule) => rule.unit === unit)) return `Rule ${quote(part)} repeats the unit of an earlier one`;
+    rules.push({ unit, count: Number(count) });
+  }
+  return rules;
+}
+
+export function keepPolicyError(value: string): string | undefined {
+  const parsed = parse(value);
+  return typeof parsed === 'string' ? parsed : undefined;
+}
+
+/** None for an invalid value: that keeps all. */
+export function keepRulesOf(value: string): readonly KeepRule[] {
+  const parsed = parse(value);
+  return typeof parsed === 'string' ? [] : parsed;
+}

@@ -1,0 +1,91 @@
+import type { KeepRule } from '@incus/api/values/keep-policy.js';
+import { eachLine, type Restic, type ResticRun } from './restic.js';
+import { failedBy } from './restic-complaints.js';
+import { inTime } from './restic-snapshots.js';
+
+type Waiting = Pick<ResticRun, 'signal' | 'onLocked'>;
+
+/** Of hosts or snapshots in one command line. */
+const BATCH = 1_000;
+
+const batchesOf = <T>(items: readonly T[]): T[][] =>
+  Array.from({ length: Math.ceil(items.length / BATCH) }, (_, index) => items.slice(index * BATCH, (index + 1) * BATCH));
+
+/** @throws ResticFault */
+export const openRepository = (restic: Restic, signal: AbortSignal): Promise<void> =>
+  inTime(restic, signal, (bounded) => restic.run(['cat', 'config', '--no-lock'], { signal: bounded }));
+
+/** Opens the repository, or creates it where there is none. @throws ResticFault */
+export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise<void> {
+  try {
+    await openRepository(restic, signal);
+  } catch (error) {
+    if (!failedBy(error, 'missing')) throw error;
+    await inTime(restic, signal, (bounded) => restic.run(['init'], { signal: bounded }));
+  }
+}
+
+/** Of each host's snapshots with the tag, removes those that no rule keeps. */
+export async function applyRules(
+  restic: Restic,
+  { hosts, tag, rules }: { readonly hosts: readonly string[]; readonly tag: string; readonly rules: readonly KeepRule[] },
+  run: Waiting,
+): Promise<void> {
+  const keep = rules.map(({ unit, count }) => `--keep-${unit}=${count}`);
+  for (const batch of batchesOf(hosts))
+    await restic.run(['forget', '--group-by', 'host', `--tag=${tag}`, ...batch.map((host) => `--host=${host}`), ...keep], run);
+}
+
+export async function forgetSnapshots(restic: Restic, ids: readonly string[], run: Waiting): Promise<void> {
+  for (const batch of batchesOf(ids)) await restic.run(['forget', ...batch], run);
+}
+
+/** Frees the space of data that no snapshot needs. */
+export const prune = (restic: Restic, run: Waiting): Promise<void> => restic.run(['prune'], { ...run, limits: 'upload' });
+
+export interface Damage {
+  readonly text: string;
+  /** Those that `restic repair packs` can salvage. */
+  readonly packs: readonly string[];
+}
+
+/** Reads all data. @returns Undefined for a sound repository. @throws ResticFault when it cannot tell */
+export async function checkRepository(
+  restic: Restic,
+  run: Waiting & { readonly onShare: (share: number) => void },
+): Promise<Damage | undefined> {
+  // The lock of a check keeps all backups out for hours. Without it, a prune at the same time looks like damage: so damage is confirmed.
+  return (await check(restic, ['--no-lock'], run)) && check(restic, [], run);
+}
+
+async function check(restic: Restic, flags: readonly string[], run: Parameters<typeof checkRepository>[1]): Promise<Damage | undefined> {
+  const seen = { first: '', packs: [] as string[], hasErrors: false };
+  const onComplaint = (text: string): void => {
+    if (seen.first === '' && /\b[0-9a-f]{8}/.test(text) && !/lock/i.test(text)) seen.first = text.slice(0, 300);
+    seen.packs.push(...(/^restic repair packs ([0-9a-f ]+)$/.exec(text)?.[1]?.split(' ') ?? []));
+    seen.hasErrors ||= /repository contains errors|LoadIndex returned errors/.test(text);
+  };
+  const output = eachLine((line) => {
+    const percent = /([\d.]+)%\s+\d+ \/ \d+ packs/.exec(line)?.[1];
+    if (percent !== undefined) run.onShare(Number(percent) / 100);
+  });
+  try {
+    await restic.run(['check', '--read-data', ...flags], { ...run, limits: 'download', onComplaint, output });
+    return undefined;
+  } catch (error) {
+    if (!seen.hasErrors || !failedBy(error, 'other')) throw error;
+    return { text: seen.first || 'restic check found errors', packs: seen.packs };
+  }
+}
+
+/** Takes missing and damaged data out of the index, so that the next snapshots store it again. */
+export async function dropDamagedData(restic: Restic, { packs }: Damage, run: Waiting): Promise<void> {
+  for (const batch of batchesOf(packs)) await restic.run(['repair', 'packs', ...batch], run);
+  await restic.run(['repair', 'index'], run);
+}
+
+/** Exchanges a tag of snapshots, and then replaces all that have the new one by what is left of them. */
+export async function salvage(restic: Restic, ids: readonly string[], tags: { from: string; to: string }, run: Waiting): Promise<void> {
+  for (const batch of batchesOf(ids)) await restic.run(['tag', `--remove=${tags.from}`, `--add=${tags.to}`, ...batch], run);
+  await restic.run(['repair', 'snapshots', '--forget', `--tag=${tags.to}`], run);
+}

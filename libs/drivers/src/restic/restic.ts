@@ -1,0 +1,216 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Fault } from '@incus/base/fault.js';
+import { SecretRemover } from '@incus/base/secret-remover.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { start } from '../host/process.js';
+import { complaintOf, Complaints, failedBy, ResticFault } from './restic-complaints.js';
+import type { ResticProgram } from './restic-program.js';
+
+/** How this server runs restic. */
+export interface ResticHost {
+  readonly program: ResticProgram;
+  /** Only root can enter it. Each run has a directory in it. */
+  readonly scratch: string;
+  readonly cache: string;
+  /** PATH, proxies and the like. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+export interface RepositoryAccess {
+  /** For messages. */
+  readonly name: string;
+  readonly url: string;
+  readonly password: string;
+  /** Credentials and settings of the back end. */
+  readonly variables: Readonly<Record<string, string>>;
+  /** PEM. Empty: the system's. */
+  readonly authority: string;
+  /** Empty: those of root. */
+  readonly sshKey: string;
+  readonly knownHosts: string;
+  /** Bytes a second; 0: no limit. */
+  readonly uploadRate: number;
+  readonly downloadRate: number;
+}
+
+export interface ResticRun {
+  readonly signal: AbortSignal;
+  /** Reads standard output to its end. When it fails, restic is stopped. Default: the output is dropped. */
+  readonly output?: (stdout: Readable) => Promise<void>;
+  /** Gets each line of standard error. @throws to stop restic */
+  readonly onComplaint?: (text: string, isOfFile: boolean) => void;
+  /** Fills the run's directory, which is its working directory. @returns a command that runs restic, and ends what it began */
+  readonly prepare?: (folder: string) => Promise<{ readonly prefix?: readonly string[]; readonly end?: () => Promise<void> }>;
+  readonly env?: Readonly<Record<string, string>>;
+  /** Surrounds each attempt, but not the waits for a lock between them. */
+  readonly around?: (attempt: () => Promise<void>) => Promise<void>;
+  readonly onLocked?: () => void;
+  readonly limits?: 'upload' | 'download';
+}
+
+/** restic itself repeats a failed request for 15 minutes. */
+const OPEN_PATIENCE_MS = 3_000;
+const RETRY_PATIENCE_MS = 60_000;
+/** Long enough for a prune, and for the lock of a lost server to become stale. */
+const LOCK_PATIENCE_MS = 6 * 3600_000;
+const LOCK_PAUSE_MS_MAX = 30_000;
+/** After SIGTERM restic removes its lock, which a silent back end can hold up. */
+const KILL_AFTER_MS = 5_000;
+
+/** Runs restic on one repository. */
+export class Restic {
+  readonly shown: string;
+  private readonly secrets: SecretRemover;
+
+  constructor(
+    readonly host: ResticHost,
+    private readonly access: RepositoryAccess,
+  ) {
+    this.shown = `Backup repository ${quote(access.name)}`;
+    const hidden = Object.entries(access.variables).filter(([name]) => /KEY|SECRET|PASSWORD|TOKEN|SAS/.test(name));
+    this.secrets = new SecretRemover([access.password, ...hidden.map(([, value]) => value)], '[secret]');
+  }
+
+  /** Waits while others have locked the repository, and removes the locks of dead processes. @throws ResticFault */
+  async run(args: readonly string[], options: ResticRun): Promise<void> {
+    const { signal, around = (attempt) => attempt() } = options;
+    const deadlineMs = Date.now() + LOCK_PATIENCE_MS;
+    for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * 2 + 500, LOCK_PAUSE_MS_MAX)) {
+      try {
+        return await around(() => this.attempt(args, options));
+      } catch (error) {
+        if (!failedBy(error, 'locked') || Date.now() > deadlineMs) throw error;
+      }
+      options.onLocked?.();
+      await pause(pauseMs, undefined, { signal });
+      await this.attempt(['unlock'], { signal });
+    }
+  }
+
+  /** As {@link run}. @returns standard output @throws Fault when that is longer than `bytesMax` */
+  async output(args: readonly string[], options: Omit<ResticRun, 'output'>, bytesMax: number): Promise<Buffer> {
+    let chunks: Buffer[] = [];
+    const output = async (stdout: Readable): Promise<void> => {
+      chunks = [];
+      let bytes = 0;
+      for await (const chunk of stdout as AsyncIterable<Buffer>) {
+        if ((bytes += chunk.length) > bytesMax)
+          throw new Fault('internal', `${this.shown}: the answer to "restic ${args[0]}" has more than ${bytesMax} bytes`);
+        chunks.push(chunk);
+      }
+    };
+    await this.run(args, { ...options, output });
+    return Buffer.concat(chunks);
+  }
+
+  private async attempt(args: readonly string[], options: ResticRun): Promise<void> {
+    options.signal.throwIfAborted();
+    await mkdir(this.host.scratch, { recursive: true, mode: 0o700 });
+    const folder = await mkdtemp(join(this.host.scratch, 'run-'));
+    try {
+      const flags = [...(await this.connectionFlags(folder)), ...this.limitFlags(options.limits)];
+      const { prefix = [], end } = (await options.prepare?.(folder)) ?? {};
+      try {
+        await this.execute([...prefix, this.host.program.path, ...flags, ...args], folder, options);
+      } finally {
+        await end?.();
+      }
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+    }
+  }
+
+  private async execute(argv: readonly string[], folder: string, options: ResticRun): Promise<void> {
+    const { host, access } = this;
+    const env = {
+      ...host.env,
+      ...access.variables,
+      ...{ RESTIC_REPOSITORY: access.url, RESTIC_PASSWORD: access.password, RESTIC_FEATURES: host.program.features },
+      ...{ RESTIC_CACHE_DIR: host.cache, RESTIC_PROGRESS_FPS: '2', TMPDIR: folder, LC_ALL: 'C.UTF-8' },
+      ...options.env,
+    };
+    const program = await start(['setpriv', '--pdeathsig', 'TERM', ...argv], { env, cwd: folder });
+    program.stdin.end();
+    let stopped: { readonly reason: unknown } | undefined;
+    const timers: { retry?: NodeJS.Timeout | undefined; kill?: NodeJS.Timeout } = {};
+    const stop = (reason: unknown): void => {
+      if (stopped !== undefined) return;
+      stopped = { reason };
+      program.kill('SIGTERM');
+      timers.kill = setTimeout(() => {
+        program.kill('SIGKILL');
+        // Its ssh may still have them open.
+        for (const stream of [program.stdout, program.stderr]) stream.destroy();
+      }, KILL_AFTER_MS);
+    };
+    const abort = (): void => stop(options.signal.reason);
+    options.signal.addEventListener('abort', abort);
+    if (options.signal.aborted) abort();
+    const complaints = new Complaints();
+    createInterface({ input: program.stderr }).on('line', (line) => {
+      const { text, isOfFile } = complaintOf(this.secrets.removeFrom(line));
+      const [, request, cause] = /^(\w+\(.*?\)) returned error, retrying after \S+: (.*)/.exec(text) ?? [];
+      if (request !== undefined) {
+        const fault = new ResticFault(
+          'unreachable',
+          `${this.shown} cannot be ${request.startsWith('Save') ? 'written' : 'read'}: ${cause}`,
+        );
+        timers.retry ??= setTimeout(() => stop(fault), request.includes('<config/') ? OPEN_PATIENCE_MS : RETRY_PATIENCE_MS);
+      } else if (/ operation successful after \d+ retries$/.test(text)) {
+        clearTimeout(timers.retry);
+        timers.retry = undefined;
+      } else complaints.add(text);
+      try {
+        options.onComplaint?.(text, isOfFile);
+      } catch (error) {
+        stop(error);
+      }
+    });
+    try {
+      const read = (options.output?.(program.stdout) ?? Promise.resolve()).catch(stop).finally(() => program.stdout.resume());
+      const [exitCode] = await Promise.all([program.exited, read]);
+      if (stopped !== undefined) throw stopped.reason;
+      if (exitCode !== 0) throw complaints.fault(this.shown, exitCode);
+    } finally {
+      options.signal.removeEventListener('abort', abort);
+      clearTimeout(timers.retry);
+      clearTimeout(timers.kill);
+    }
+  }
+
+  private async connectionFlags(folder: string): Promise<string[]> {
+    const { authority, sshKey, knownHosts, url } = this.access;
+    const file = async (name: string, text: string): Promise<string> => {
+      await writeFile(join(folder, name), `${text.replaceAll('\r', '').trim()}\n`, { mode: 0o600 });
+      return join(folder, name);
+    };
+    if (!url.startsWith('sftp:')) return authority === '' ? [] : ['--cacert', await file('authority', authority)];
+    const settings = [
+      ...['BatchMode yes', 'ConnectTimeout 20', 'ServerAliveInterval 15'],
+      ...(sshKey === '' ? [] : [`IdentityFile "${await file('key', sshKey)}"`, 'IdentitiesOnly yes']),
+      ...(knownHosts === '' ? [] : [`UserKnownHostsFile "${await file('hosts', knownHosts)}"`, 'StrictHostKeyChecking yes']),
+      // The first value of a setting wins.
+      ...['Include ~/.ssh/config', 'Include /etc/ssh/ssh_config'],
+    ];
+    return ['-o', `sftp.args=-F '${await file('ssh_config', settings.join('\n'))}'`];
+  }
+
+  private limitFlags(direction: ResticRun['limits']): string[] {
+    const rate = direction === undefined ? 0 : this.access[`${direction}Rate`];
+    return rate === 0 ? [] : [`--limit-${direction}`, String(Math.ceil(rate / 1024))];
+  }
+}
+
+/** For {@link ResticRun.output}. */
+export const eachLine =
+  (onLine: (line: string) => void) =>
+  async (stdout: Readable): Promise<void> => {
+    const lines = createInterface({ input: stdout });
+    // A stream that is destroyed has no end.
+    stdout.once('close', () => lines.close());
+    for await (const line of lines) onLine(line);
+  };

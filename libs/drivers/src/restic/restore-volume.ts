@@ -1,0 +1,88 @@
+import { rm } from 'node:fs/promises';
+import type { Readable } from 'node:stream';
+import { z } from 'zod';
+import { Fault } from '@incus/base/fault.js';
+import { fillDisk, inOrder } from '../disk/disk-content.js';
+import { DISK_FILE, type VolumeDisk } from '../disk/disk-file.js';
+import { DESCRIPTION_BYTES_MAX } from '../documents/backup-index.js';
+import { eachLine, type Restic, type ResticRun } from './restic.js';
+import { jsonOf } from './restic-complaints.js';
+import { inTime } from './restic-snapshots.js';
+import { INDEX_NAME, staged, VOLUME_NAME } from './volume-stage.js';
+
+export interface RestoreOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
+  readonly snapshot: string;
+  /** Empty. It gets the owner, mode and attributes that it had. */
+  readonly directory: string;
+  /** Of a volume that has one. */
+  readonly disk?: { readonly target: VolumeDisk; readonly bytes: number } | undefined;
+  readonly onProgress: (doneBytes: number, totalBytes: number) => void;
+}
+
+const DISK_PATH = `/${VOLUME_NAME}/${DISK_FILE}`;
+const StatusSchema = z.object({ bytes_restored: z.number(), total_bytes: z.number() });
+
+/** Reading takes no lock, so that it works in a repository that is full or read-only. restic checks every blob against its hash. */
+const READ = '--no-lock';
+
+/** The content of a snapshot's `index.yaml`. */
+export const readIndex = (restic: Restic, snapshot: string, signal: AbortSignal): Promise<Buffer> =>
+  inTime(restic, signal, (bounded) =>
+    restic.output(['dump', READ, snapshot, `/${INDEX_NAME}`], { signal: bounded }, DESCRIPTION_BYTES_MAX),
+  );
+
+/** @throws Fault at the first file that cannot be restored exactly */
+export async function restoreVolume(restic: Restic, order: RestoreOrder): Promise<void> {
+  const { snapshot, disk, onProgress, signal } = order;
+  const isDevice = disk !== undefined && disk.target.file === undefined;
+  // restic leaves no holes in a file that exists.
+  if (disk?.target.file !== undefined) await rm(disk.target.file, { force: true });
+  await restic.run(['restore', READ, '--json', '--sparse', '--target', '.', ...(isDevice ? [`--exclude=${DISK_PATH}`] : []), snapshot], {
+    signal,
+    limits: 'download',
+    prepare: staged(restic, order.directory, 'rw', ''),
+    output: eachLine((line) => {
+      const status = StatusSchema.safeParse(jsonOf(line)).data;
+      if (status !== undefined && !isDevice) onProgress(status.bytes_restored, status.total_bytes);
+    }),
+  });
+  if (!isDevice) return;
+  const { target, bytes } = disk;
+  const options = { bytesExpected: bytes, bytesMax: bytes, onProgress: (done: number) => onProgress(done, bytes) };
+  await dump(restic, snapshot, DISK_PATH, { signal, output: (stdout) => fillDisk(target, inOrder(stdout), options) });
+}
+
+/** Writes a file of a snapshot to `output`, or a directory as a tar archive. Only the result tells whether that was all of it. */
+export const dump = (restic: Restic, snapshot: string, path: string, run: Pick<ResticRun, 'signal' | 'output'>): Promise<void> =>
+  restic.run(['dump', READ, snapshot, path], { ...run, limits: 'download' });
+
+/** Reads all of a snapshot from the repository itself. @throws Fault when that fails */
+export const readBack = (restic: Restic, snapshot: string, signal: AbortSignal): Promise<void> =>
+  restic.run(['dump', READ, '--no-cache', snapshot, '/'], { signal, limits: 'download' });
+
+export interface SnapshotEntry {
+  /** `file`, `dir`, `symlink`, … */
+  readonly type: string;
+  readonly size: number;
+}
+
+const EntrySchema = z.object({ path: z.string(), type: z.string(), size: z.number().default(0) });
+
+/** @param path Absolute, without `.` and `..`. Links on the way are not followed. */
+export async function findEntry(restic: Restic, snapshot: string, path: string, signal: AbortSignal): Promise<SnapshotEntry | undefined> {
+  let found: SnapshotEntry | undefined;
+  // The entries of a directory follow it, and may be millions.
+  const enough = new Fault('internal', 'The entry is found');
+  const output: (stdout: Readable) => Promise<void> = eachLine((line) => {
+    const entry = EntrySchema.safeParse(jsonOf(line)).data;
+    if (entry?.path !== path) return;
+    found = entry;
+    throw enough;
+  });
+  await inTime(restic, signal, (bounded) => restic.run(['ls', READ, '--json', snapshot, path], { signal: bounded, output })).catch(
+    (error: unknown) => {
+      if (error !== enough) throw error;
+    },
+  );
+  return found;
+}

@@ -1,0 +1,75 @@
+import { statfs } from 'node:fs/promises';
+import { z } from 'zod';
+import { Fault } from '@incus/base/fault.js';
+import { eachLine, type Restic, type ResticRun } from './restic.js';
+import { jsonOf } from './restic-complaints.js';
+import { type SnapshotLabels, type SnapshotSizes, SummarySchema } from './restic-snapshots.js';
+import { INDEX_NAME, staged, stageOf, VOLUME_NAME } from './volume-stage.js';
+
+export interface SaveOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
+  readonly labels: SnapshotLabels;
+  /** The content of `index.yaml`. */
+  readonly index: string;
+  readonly onProgress: (doneBytes: number, totalBytes: number) => void;
+}
+
+export interface SavedSnapshot extends SnapshotSizes {
+  /** At least its first 8 digits. */
+  readonly id: string;
+}
+
+export interface FilesOrder extends SaveOrder, Pick<ResticRun, 'around'> {
+  readonly directory: string;
+  /** Reads also the files whose size, times and inode are those of the host's previous snapshot. */
+  readonly full: boolean;
+  /** `changing`: files may vanish while they are read. `frozen`: a guest waits for the end, so the bandwidth has no limit. */
+  readonly source: 'still' | 'changing' | 'frozen';
+}
+
+const ZFS_MAGIC = 0x2fc12fc1;
+
+const StatusSchema = z.object({ message_type: z.literal('status'), bytes_done: z.number().default(0), total_bytes: z.number().default(0) });
+const SavedSchema = SummarySchema.extend({ message_type: z.literal('summary'), snapshot_id: z.string().min(8) });
+
+/** Stores a directory as one snapshot. When a file cannot be read, there is no snapshot. @throws Fault */
+export async function saveFiles(restic: Restic, order: FilesOrder): Promise<SavedSnapshot> {
+  const { labels, source, signal } = order;
+  const isZfs = (await statfs(order.directory)).type === ZFS_MAGIC;
+  const args = [
+    ...['backup', '--json', '--group-by', 'host', `--host=${labels.host}`, `--tag=${labels.tags.join(',')}`],
+    ...(order.full ? ['--force'] : []),
+    ...(isZfs ? [`--exclude=${stageOf(restic)}/${VOLUME_NAME}/.zfs`] : []),
+    ...[INDEX_NAME, VOLUME_NAME],
+  ];
+  const seen: { saved?: SavedSnapshot; isIncomplete?: boolean } = {};
+  const output = eachLine((line) => {
+    const message = jsonOf(line);
+    const status = StatusSchema.safeParse(message).data;
+    if (status !== undefined) order.onProgress(status.bytes_done, status.total_bytes);
+    const summary = SavedSchema.safeParse(message).data;
+    if (summary !== undefined)
+      seen.saved = { id: summary.snapshot_id, size: summary.total_bytes_processed, added: summary.data_added_packed };
+  });
+  // restic would carry on, and store a snapshot without the file.
+  const onComplaint = (text: string, isOfFile: boolean): void => {
+    if (!isOfFile || (source === 'changing' && HAS_CHANGED.test(text))) return;
+    seen.isIncomplete = true;
+    throw new Fault('internal', `A file cannot be read: ${text.replaceAll(`${stageOf(restic)}/`, '')}`);
+  };
+  const prepare = staged(restic, order.directory, 'ro', order.index);
+  try {
+    await restic.run(args, { ...order, output, onComplaint, prepare, ...(source === 'frozen' ? {} : { limits: 'upload' }) });
+  } catch (error) {
+    if (seen.saved === undefined) throw error;
+    // Otherwise it is whole: files have vanished, or only the lock could not be removed.
+    if (seen.isIncomplete === true) {
+      await restic.run(['forget', seen.saved.id], { signal });
+      throw error;
+    }
+  }
+  if (seen.saved === undefined) throw new Fault('internal', `${restic.shown}: restic reported no snapshot`);
+  return seen.saved;
+}
+
+/** Errors for a name that is gone, or is something else than a moment ago. */
+const HAS_CHANGED = /no such file or directory|not a directory|too many levels of symbolic links|changed type/;

@@ -1,0 +1,33 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Restic, ResticRun } from './restic.js';
+
+/** Every snapshot has these two at its top: the description in the format of Incus' backups, and the volume's directory. */
+export const INDEX_NAME = 'index.yaml';
+export const VOLUME_NAME = 'volume';
+
+const SCRIPT = `set -e
+stage=$1 index=$2 volume=$3 options=$4; shift 4
+mount -t tmpfs -o mode=0700 stage "$stage"
+mkdir "$stage/${VOLUME_NAME}"
+cp -- "$index" "$stage/${INDEX_NAME}"
+mount --bind -- "$volume" "$stage/${VOLUME_NAME}"
+mount -o "remount,bind,nosymfollow,nodev,nosuid,noexec,$options" "$stage/${VOLUME_NAME}"
+cd "$stage"
+exec "$@"`;
+
+export const stageOf = (restic: Restic): string => join(restic.host.scratch, 'stage');
+
+/**
+ * Runs restic in a mount namespace of its own, in a directory that has the volume and its description under the same names each time.
+ * The kernel follows no link in the volume there: a guest that swaps a directory for a link cannot lead restic to the host's files.
+ */
+export const staged =
+  (restic: Restic, volume: string, mode: 'ro' | 'rw', index: string): NonNullable<ResticRun['prepare']> =>
+  async (folder) => {
+    await mkdir(stageOf(restic), { recursive: true, mode: 0o700 });
+    await writeFile(join(folder, INDEX_NAME), index, { mode: 0o600 });
+    // As a slave it lets go of what the host unmounts meanwhile.
+    const unshare = ['unshare', '--mount', '--propagation', 'slave'];
+    return { prefix: [...unshare, 'sh', '-c', SCRIPT, 'sh', stageOf(restic), join(folder, INDEX_NAME), volume, mode] };
+  };
