@@ -16,6 +16,8 @@ jest.setTimeout(400_000);
 const [BLOCK, MIB] = [64 * 1024, 2 ** 20];
 const VM = '/1.0/instances/v1';
 const VOLUME = '/1.0/storage-pools/pool/volumes/custom';
+/** The guest names its disks in any order, so it finds this one by its 16 MiB. */
+const DATA = '/dev/$(grep -lx 32768 /sys/block/sd?/size | cut -d/ -f4)';
 const KNOWN = expect.any(Number);
 
 (machinesAreUsable() ? describe : describe.skip)('the changed blocks of a VM', () => {
@@ -39,7 +41,7 @@ const KNOWN = expect.any(Number);
     const { status, operation } = await slice.ask('POST', `${VM}/exec`, { command: ['sh', '-c', script] });
     return status === 202 && (await slice.ask('GET', `${operation}/wait`)).metadata?.['metadata']?.['return'] === 0;
   }
-  const booted = (): Promise<void> => soon(() => guest('test -b /dev/sdb'), 'the agent');
+  const booted = (): Promise<void> => soon(() => guest(`test -b ${DATA}`), 'the agent');
   async function askQemu<T>(command: string, args = {}): Promise<T> {
     const monitor = await QmpClient.open(await connectToSocket(join(dir, 'run/v1'), SOCKETS.files));
     return monitor.run<T>(command, args).finally(() => monitor.close());
@@ -84,7 +86,7 @@ const KNOWN = expect.any(Number);
     expect(await update()).toEqual(['unknown', 'unknown']);
     await power('start');
     await booted();
-    expect(await guest('dd if=/dev/urandom of=/dev/sdb bs=4k seek=100 count=1 conv=fsync; echo "not yet flushed" > /disk/note')).toBe(true);
+    expect(await guest(`dd if=/dev/urandom of=${DATA} bs=4k seek=100 count=1 conv=fsync; echo "not yet flushed" > /disk/note`)).toBe(true);
     expect(await reader.update({ quiesce: true })).toEqual([KNOWN, BLOCK]);
     expect(reader.copies[0]?.includes('not yet flushed')).toBe(true);
     expect(await update()).toEqual([KNOWN, 0]);
@@ -183,5 +185,13 @@ const KNOWN = expect.any(Number);
   test('forget removes the bitmaps', async () => {
     for (const volume of reader.volumes) await reader.port.forget(volume, 'backup');
     expect(await ownBitmaps()).toBe(0);
+  });
+
+  test('a disk with an I/O thread is read only from a QEMU that survives it', async () => {
+    await ok('PATCH', VM, { devices: { data: { type: 'disk', pool: 'pool', source: 'data', 'io.bus': 'virtio-blk', 'io.threads': '2' } } });
+    const { qemu } = await askQemu<{ qemu: { major: number } }>('query-version');
+    if (qemu.major < 9) return expect(reader.update()).rejects.toThrow('Unset io.threads');
+    expect(await update()).toEqual(['unknown', 'unknown']);
+    expect(await update()).toEqual([KNOWN, 0]);
   });
 });

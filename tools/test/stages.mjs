@@ -21,7 +21,10 @@ import { cache, NEWER_QEMU } from './place.mjs';
 const SYSTEM_VM_TESTS = ['virtual-machines', 'machine-life', 'machine-moves', 'machine-nvram-nbd', 'machine-cpus'].map(
   (name) => `test/system/${name}.test.ts`,
 );
-const VM_TESTS = [...SYSTEM_VM_TESTS, ...['vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`)];
+const VM_TESTS = [
+  ...SYSTEM_VM_TESTS,
+  ...['disk-moments', 'vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`),
+];
 const CONSOLE_TESTS = ['admin', 'instances', 'login', 'resources', 'screen'].map((name) => `test/system/console-${name}.test.ts`);
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'

@@ -11,6 +11,9 @@ export interface DiskMoment {
   readonly changed: (() => AsyncIterable<ByteRange>) | undefined;
   /** The ranges that may hold other bytes than zeros. */
   data(): AsyncIterable<ByteRange>;
-  /** Up to 32 MiB. Calls may overlap. */
-  read(at: number, length: number): Promise<Buffer>;
+  /**
+   * Up to 32 MiB. Calls may overlap.
+   * @param into A buffer of at least `length` bytes that the result may be a part of. Reusing one is much faster than collecting new ones.
+   */
+  read(at: number, length: number, into?: Buffer): Promise<Buffer>;
 }

@@ -8,16 +8,25 @@ import { Fault } from '@incus/base/fault.js';
 /** Longest path that the kernel takes for a socket, in bytes. */
 const SOCKET_PATH_MAX = 107;
 
-/**
- * Connects to a unix socket in a directory whose path may be of any length.
- * @param isForOther Its descriptor is handed to another process: nothing is read here. @throws Fault `internal`
- */
-export async function connectToSocket(folder: string, name: string, { isForOther = false } = {}): Promise<Socket> {
+const REUSED_BYTES = 256 * 1024;
+
+export interface ConnectOptions {
+  /** Its descriptor is handed to another process: nothing is read here. */
+  readonly isForOther?: boolean;
+  /**
+   * For bulk data, where a new buffer for each chunk costs more than the transfer. The socket starts paused and cannot be piped, and the
+   * chunk of a `data` event is valid only during that event.
+   */
+  readonly reusesBuffer?: boolean;
+}
+
+/** Connects to a unix socket in a directory whose path may be of any length. @throws Fault `internal` */
+export async function connectToSocket(folder: string, name: string, options: ConnectOptions = {}): Promise<Socket> {
   const path = join(folder, name);
-  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return connected(path, isForOther);
+  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return connected(path, options);
   const fd = openSync(folder, 'r');
   try {
-    return await connected(`/proc/self/fd/${fd}/${name}`, isForOther);
+    return await connected(`/proc/self/fd/${fd}/${name}`, options);
   } finally {
     closeSync(fd);
   }
@@ -46,10 +55,20 @@ export async function socketPair(folder: string, { areForOthers = false } = {}):
   }
 }
 
-function connected(path: string, isForOther: boolean): Promise<Socket> {
+function connectWithBuffer(path: string): Socket {
+  const buffer = Buffer.allocUnsafe(REUSED_BYTES);
+  const callback = (bytes: number): boolean => {
+    socket.emit('data', buffer.subarray(0, bytes));
+    return true;
+  };
+  const socket = connect({ path, onread: { buffer, callback } });
+  return socket;
+}
+
+function connected(path: string, { isForOther = false, reusesBuffer = false }: ConnectOptions): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connect(path);
-    if (isForOther) socket.pause();
+    const socket = reusesBuffer ? connectWithBuffer(path) : connect(path);
+    if (isForOther || reusesBuffer) socket.pause();
     const fail = (cause: Error): void => reject(new Fault('internal', `Cannot connect to ${path}: ${cause.message}`, {}, { cause }));
     socket.once('error', fail);
     socket.once('connect', () => {

@@ -70,11 +70,11 @@ export class Reading implements DiskReader {
       bytes,
       changed: changed === undefined ? undefined : () => this.guarded(changed()),
       data: () => this.guarded(moment.data()),
-      read: async (at, length) => {
+      read: async (at, length, into) => {
         const isValid = [at, length].every((value) => Number.isSafeInteger(value) && value >= 0);
-        if (!isValid || length > READ_BYTES_MAX || at + length > bytes)
+        if (!isValid || length > Math.min(READ_BYTES_MAX, into?.length ?? length) || at + length > bytes)
           throw invalid(`Cannot read ${length} bytes at offset ${at} from a disk of ${bytes} bytes`);
-        return this.unlessInterrupted(() => moment.read(at, length));
+        return this.unlessInterrupted(() => moment.read(at, length, into));
       },
     };
   }

@@ -30,7 +30,7 @@ export class NbdClient {
     }, patienceMs).unref();
   }
 
-  /** Takes over the stream. @param target With the size that the export must have. */
+  /** Takes over the stream, and keeps none of its chunks. @param target With the size that the export must have. */
   static async open(stream: Duplex, target: NbdTarget & { readonly bytes: number }, patienceMs = PATIENCE_MS): Promise<NbdClient> {
     const client = new NbdClient(stream, target.bytes, patienceMs);
     await new Promise<void>((resolve, reject) => {
@@ -41,8 +41,8 @@ export class NbdClient {
   }
 
   /** Up to 32 MiB. Calls may overlap. */
-  async read(at: number, length: number): Promise<Buffer> {
-    return length === 0 ? Buffer.alloc(0) : this.ask(COMMAND.read, at, length, Buffer.allocUnsafe(length));
+  async read(at: number, length: number, into: Buffer = Buffer.allocUnsafe(length)): Promise<Buffer> {
+    return length === 0 ? Buffer.alloc(0) : this.ask(COMMAND.read, at, length, into.subarray(0, length));
   }
 
   /** The ranges whose flags in the metadata context pass the test. Adjacent ones are joined. */
@@ -75,6 +75,7 @@ export class NbdClient {
     });
     for (const event of ['error', 'end', 'close']) this.stream.on(event, () => this.close());
     if (this.stream.destroyed) this.close();
+    else this.stream.resume();
   }
 
   private *conversation(target: NbdTarget): Parser<never> {

@@ -1,11 +1,12 @@
 import type { Duplex } from 'node:stream';
 import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
+import type { ConnectOptions } from '../../host/unix-connection.js';
 import type { InstanceDriver } from '../driver.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 
 /** An NBD server that only the daemon can reach. */
 export interface NbdServer {
-  connect(): Promise<Duplex>;
+  connect(options?: Pick<ConnectOptions, 'reusesBuffer'>): Promise<Duplex>;
   /** Ends all connections and removes everything that the server needed. @throws Fault, also when the server had to end early */
   close(): Promise<void>;
 }

@@ -152,6 +152,8 @@ interface FileSet {
 
 /** Closes the files that QEMU was given for a removed block node. */
 export async function closeFiles(monitor: QmpClient, node: string): Promise<void> {
-  for (const set of await monitor.run<readonly FileSet[]>('query-fdsets'))
-    if (set.fds.some(({ opaque }) => opaque === node)) await monitor.run('remove-fd', { 'fdset-id': set['fdset-id'] });
+  for (const set of await fileSetsOf(monitor, node)) await monitor.run('remove-fd', { 'fdset-id': set['fdset-id'] });
 }
+
+export const fileSetsOf = async (monitor: QmpClient, node: string): Promise<readonly FileSet[]> =>
+  (await monitor.run<readonly FileSet[]>('query-fdsets')).filter(({ fds }) => fds.some(({ opaque }) => opaque === node));

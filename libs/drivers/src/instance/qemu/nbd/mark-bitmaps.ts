@@ -41,4 +41,4 @@ export async function* dirtyRanges(server: NbdServer, node: BlockNode, bitmap: s
 }
 
 export const connectToNode = async (server: NbdServer, node: BlockNode, context: string): Promise<NbdClient> =>
-  NbdClient.open(await server.connect(), { name: node['node-name'], context, bytes: node.image['virtual-size'] });
+  NbdClient.open(await server.connect({ reusesBuffer: true }), { name: node['node-name'], context, bytes: node.image['virtual-size'] });

@@ -13,7 +13,7 @@ import { runOk } from '../../../host/process.js';
 import { connectToSocket } from '../../../host/unix-connection.js';
 import type { NbdExport, NbdServer } from '../../capabilities/nbd.js';
 import { blockJobs } from '../monitor/block-jobs.js';
-import { closeFiles, nodeOfDevice } from '../block/disk-switch.js';
+import { closeFiles, fileSetsOf, nodeOfDevice } from '../block/disk-switch.js';
 import { IO_THREAD_PREFIX, ioThreadId } from '../devices/qemu-disks.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { bitmapsOf, type BlockNode, blockNodes } from '../monitor/block-nodes.js';
@@ -32,6 +32,7 @@ export const NBD_FILES = [MARKER, SOCKET];
 const RESERVE_MIB = 512;
 const SPACE_POLL_MS = 100;
 const JOB_POLL_MS = 5;
+const UNCLOSED_MAX = 128;
 
 /** One step of a QMP transaction. */
 export interface Action {
@@ -78,6 +79,7 @@ export async function serveNodes(
   if (hasStopped(monitor)) throw stoppedDuringRead();
   const add = async (): Promise<void> => {
     await requireSpace(folder);
+    await requireFilesClosed(monitor);
     const changing = [...exports.entries()].filter(([, { node }]) => !node.ro).map(([index, { node }]) => ({ node, id: idOf(index) }));
     for (const { node, id } of changing) await addOverlay(monitor, join(folder, OVERLAY), node, id);
     const jobs = changing.map(({ node, id }) => ({ 'job-id': id, device: node['node-name'], target: id, sync: 'none' }));
@@ -132,8 +134,8 @@ async function serve(
   });
   ended.catch(() => undefined); // reported by close()
   return {
-    async connect() {
-      const connection = await connectToSocket(folder, SOCKET);
+    async connect(options) {
+      const connection = await connectToSocket(folder, SOCKET, options);
       // The client could otherwise reach a later export.
       if (isOver) {
         connection.destroy();
@@ -181,6 +183,13 @@ async function requireSpace(folder: string): Promise<void> {
       'unavailable',
       `An NBD export of a running instance needs ${RESERVE_MIB} MiB of free space in the server's data directory`,
     );
+}
+
+/** Older QEMUs close the files of overlays only while the guest runs. Replication of a paused VM would use up their descriptors. */
+async function requireFilesClosed(monitor: QmpClient): Promise<void> {
+  await closeFiles(monitor, PREFIX);
+  if ((await fileSetsOf(monitor, PREFIX)).length >= UNCLOSED_MAX)
+    throw new Fault('unavailable', 'This QEMU cannot export the disks of a paused instance again. Resume or stop the instance');
 }
 
 async function watchSpace(folder: string, until: Promise<void>): Promise<void> {

@@ -115,6 +115,6 @@ async function momentOf(server: NbdServer, { node, since }: MarkedDisk, explain:
     bytes,
     changed: since === undefined ? undefined : changed,
     data: () => explained(client.ranges((flags) => (flags & STATE_ZERO) === 0)),
-    read: (at, length) => client.read(at, length).catch(explain),
+    read: (at, length, into) => client.read(at, length, into).catch(explain),
   };
 }
