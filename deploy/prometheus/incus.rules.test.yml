@@ -179,6 +179,24 @@ tests:
       - { expr: 'count(ALERTS{alertname="IncusInstancesDown",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusSnapshotsOverdue",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
 
+  - name: a backup job alerts once while its series changes members, and not if its retry succeeds
+    interval: 1m
+    input_series:
+      - { series: 'incus_backup_job_failed{job="j",instance="a",repository="r",type="container",name="web"}', values: "1x8 stale" }
+      - { series: 'incus_backup_job_failed{job="j",instance="b",repository="r",type="container",name="web"}', values: "_x8 1x20" }
+      - { series: 'incus_backup_job_failed{job="j",instance="a",repository="r",type="container",name="retried"}', values: "0x5 1x11 0x10" }
+      - { series: 'incus_backup_job_overdue{job="j",instance="a",repository="r",type="custom",name="data"}', values: "1x30" }
+      - { series: 'incus_backup_job_overdue{job="j",instance="a",repository="r",type="prune"}', values: "0x30" }
+      - { series: 'incus_backup_repository_damaged{job="j",instance="a",repository="r"}', values: "1x30" }
+      - { series: 'incus_backup_repository_damaged{job="j",instance="a",repository="sound"}', values: "0x30" }
+    promql_expr_test:
+      - expr: 'count by (alertname, name, repository) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{alertname="IncusBackupFailed",name="web",repository="r"}', value: 1 }
+          - { labels: '{alertname="IncusBackupOverdue",name="data",repository="r"}', value: 1 }
+          - { labels: '{alertname="IncusBackupRepositoryDamaged",repository="r"}', value: 1 }
+
   - name: a rolling upgrade raises no alert
     interval: 1m
     input_series:

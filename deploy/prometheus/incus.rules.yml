@@ -195,6 +195,27 @@ groups:
         annotations:
           summary: "{{ $value }} scheduled snapshots are missing on {{ $labels.instance }}: incus cluster health"
 
+  - name: incus-backups
+    rules:
+      # A failed job is repeated after 10 minutes. A different member takes over the series of an unreachable one.
+      - alert: IncusBackupFailed
+        expr: max by (job, repository, type, project, pool, name, location) (incus_backup_job_failed) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "backup job failed: {{ $labels.type }} {{ $labels.name }} in repository {{ $labels.repository }}: incus cluster health"
+      - alert: IncusBackupOverdue
+        expr: max by (job, repository, type, project, pool, name, location) (incus_backup_job_overdue) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "backup job overdue: {{ $labels.type }} {{ $labels.name }} in repository {{ $labels.repository }}: incus cluster health"
+      - alert: IncusBackupRepositoryDamaged
+        expr: max by (job, repository) (incus_backup_repository_damaged) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "backup repository {{ $labels.repository }} is damaged: incus backup verify {{ $labels.repository }} --repair"
+
   - name: incus-instances
     rules:
       - alert: IncusInstanceOutOfMemory

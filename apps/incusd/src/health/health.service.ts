@@ -6,6 +6,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { Settings } from '../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
+import { backupFacts } from './facts/backup-facts.js';
 import { Credentials } from './facts/credentials.js';
 import { faultTolerance } from './facts/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
@@ -38,6 +39,7 @@ export class HealthService {
       members,
       credentials: this.credentials.read(),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
+      repositoryBackups: store.readNow((view) => backupFacts(view, Date.now(), thisMember.isClustered)),
       backups: store.readNow(storedBackups),
     });
   }

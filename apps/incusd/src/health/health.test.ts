@@ -60,9 +60,12 @@ test('missed snapshots of running instances and of volumes are reported', async 
   await done('POST', '/1.0/instances', { name: 'off', source: { type: 'none' }, config });
   await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'data', config });
   await done('POST', '/1.0/instances/db/backups', { name: 'first' });
-  expect((await report()).backups).toEqual({ scheduled: 2, overdue: 0, stored: 1, newest_stored_at: expect.stringMatching(/^20.*Z$/) });
+  expect(await report()).toMatchObject({
+    snapshots: { scheduled: 2, overdue: 0 },
+    backups: { scheduled: 0, stored: 1, newest_stored_at: expect.stringMatching(/^20.*Z$/) },
+  });
   skipAhead(8 * DAY_MS);
-  expect(await found('backup')).toEqual([
+  expect(await found('snapshot')).toEqual([
     expect.stringMatching(/^Instance "db" lacks the snapshot .* \| incus snapshot create db$/),
     expect.stringMatching(/^Volume "data" of pool "pool" lacks .* \| incus storage volume snapshot create pool data$/),
   ]);

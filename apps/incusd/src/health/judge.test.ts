@@ -4,6 +4,7 @@ import type { LogMemberStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { WarningRecord } from '@incus/db/repositories/warnings.repository.js';
 import { problemOf } from '../../../../test/fixtures/command-problem.js';
 import type { MemberFacts, PoolFacts } from '../member/member-facts.js';
+import type { BackupFacts, ScheduledJob } from './facts/backup-facts.js';
 import type { Answer, ClusterFacts, Credential, Member } from './facts/cluster-facts.js';
 import { faultTolerance } from './facts/fault-tolerance.js';
 import { judge } from './judge.js';
@@ -35,6 +36,7 @@ const member = (name: string, more: Partial<Member> = {}): Member => ({
 const cluster = (more: Partial<ClusterFacts> = {}): ClusterFacts => ({
   ...{ nowMs: NOW, self: 'a', directory: '/var/lib/incus', faultTolerance: 1, commit: 5000, isFinalized: true },
   ...{ members: [member('a'), member('b'), member('c')], credentials: [], warnings: [], backups: { count: 0, newestAt: undefined } },
+  repositoryBackups: { jobs: [], repositories: [], uncovered: [] },
   ...more,
 });
 
@@ -63,6 +65,14 @@ const failure = (type: MemberFacts['failures'][number]['type']): ClusterFacts =>
   onB({ failures: [{ type, project: 'shop', name: 'x', reason: 'why', revision: 1 }] });
 const overdue = (poolName?: string): ClusterFacts =>
   onB({ snapshots: { scheduled: 1, overdue: [{ project: 'shop', name: 'x', pool: poolName, dueMs: NOW - DAY }] } });
+
+const backedUp = (facts: Partial<BackupFacts>): ClusterFacts =>
+  cluster({ repositoryBackups: { jobs: [], repositories: [], uncovered: [], ...facts } });
+const job = (more: Partial<ScheduledJob>): ScheduledJob => ({
+  ...{ repository: 'r', type: 'container', project: 'shop', name: 'x', pool: '', member: 'b' },
+  ...{ problem: '', error: '', isOverdue: false, succeededMs: NOW - DAY, ...more },
+});
+const ofRepository = (['server', 'prune', 'verify'] as const).map((type) => job({ type, project: '', name: '', member: '', error: 'why' }));
 
 const onEtcd = (etcd: Partial<MemberFacts['etcd']>, problem?: string): ClusterFacts =>
   onB({ etcd: { problem: undefined, certificates: [], ...etcd } }, { externalLog: { problem } });
@@ -138,8 +148,20 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['an unapplied pool', failure('storage_pool'), ['warning apply b']],
   ['a stopped instance', onB({ instances: [{ project: 'shop', name: 'x', state: 'stopped' }] }), ['critical instance b']],
   ['an instance that hangs', onB({ instances: [{ project: 'shop', name: 'x', state: 'failing' }] }), ['critical instance b']],
-  ['an overdue instance snapshot', overdue(), ['warning backup b']],
-  ['an overdue volume snapshot', overdue('-p'), ['warning backup b']],
+  ['an overdue instance snapshot', overdue(), ['warning snapshot b']],
+  ['an overdue volume snapshot', overdue('-p'), ['warning snapshot b']],
+  ['a backup job that succeeded', backedUp({ jobs: [job({})] }), []],
+  ['a failed backup of an instance', backedUp({ jobs: [job({ error: 'why' })] }), ['warning backup b']],
+  ['an overdue backup of a volume', backedUp({ jobs: [job({ type: 'custom', pool: '-p', isOverdue: true })] }), ['warning backup b']],
+  ['a schedule without a repository', backedUp({ jobs: [job({ problem: 'why' })] }), ['warning backup b']],
+  ['failed jobs of a repository', backedUp({ jobs: ofRepository }), ['warning backup', 'warning backup', 'warning backup']],
+  [
+    'a damaged repository',
+    backedUp({ jobs: ofRepository, repositories: [{ name: 'r', damage: 'why' }] }),
+    ['critical backup', 'warning backup'],
+  ],
+  ['a volume without a schedule', backedUp({ uncovered: [{ ...job({ pool: 'p' }), instance: job({}) }] }), ['warning backup b']],
+  ['the stored warning of a backup job', cluster(warning('backupFailed', ['instances', 'x'])), []],
   ['a stored warning of high severity', cluster(warning('uplinkDown', ['networks', 'n'])), ['warning warning b']],
   ['a stored warning of low severity', cluster(warning('missingSwap')), []],
 ];
@@ -155,6 +177,11 @@ describe.each(CASES)('%s', (_title, facts, expected) => {
         expect([line, await problemOf(line)]).toEqual([line, undefined]);
     }
   });
+});
+
+test('an offline member is reported with the length of its silence', () => {
+  const { findings } = judge(withB({ answer: { kind: 'silent', message: '', isOffline: true, instances: 0, silentMs: 3 * DAY } }));
+  expect(findings[0]?.message).toBe('The member is unreachable: No heartbeat for 3 days');
 });
 
 test('a shell reads hostile names in a command as single words', () => {

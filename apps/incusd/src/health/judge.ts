@@ -1,9 +1,11 @@
 import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
+import { backups } from './checks/backups.js';
 import type { Check } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
-import { backups, instances, unapplied, warnings } from './checks/objects.js';
+import { instances, snapshots, unapplied, warnings } from './checks/objects.js';
 import { disks, pools } from './checks/storage.js';
+import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 
 /** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/health.md`. */
@@ -18,6 +20,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   expiry,
   apply: unapplied,
   instance: instances,
+  snapshot: snapshots,
   backup: backups,
   warning: warnings,
 };
@@ -36,16 +39,22 @@ export function judge(facts: ClusterFacts): HealthReport {
     counts.set(check, before + 1);
     return before < FINDINGS_PER_CHECK;
   });
-  const snapshots = facts.members.flatMap(({ answer }) => (answer.kind === 'facts' ? [answer.facts.snapshots] : []));
+  const jobs = facts.repositoryBackups.jobs.filter(({ type }) => type !== 'prune' && type !== 'verify');
+  const schedules = facts.members.flatMap(({ answer }) => (answer.kind === 'facts' ? [answer.facts.snapshots] : []));
   return {
     status: all[0]?.severity ?? 'ok',
     checked_at: new Date(facts.nowMs).toISOString(),
     checked_by: facts.self,
     fault_tolerance: facts.faultTolerance,
     members: facts.members.map(({ name, version, answer }) => ({ name, version, checked: answer.kind === 'facts' })),
+    snapshots: {
+      scheduled: schedules.reduce((sum, { scheduled }) => sum + scheduled, 0),
+      overdue: schedules.reduce((sum, { overdue }) => sum + overdue.length, 0),
+    },
     backups: {
-      scheduled: snapshots.reduce((sum, { scheduled }) => sum + scheduled, 0),
-      overdue: snapshots.reduce((sum, { overdue }) => sum + overdue.length, 0),
+      scheduled: jobs.length,
+      failed: jobs.filter(hasFailed).length,
+      overdue: jobs.filter(({ isOverdue }) => isOverdue).length,
       stored: facts.backups.count,
       newest_stored_at: facts.backups.newestAt ?? null,
     },

@@ -4,6 +4,7 @@ import { HealthModule } from '../health/health.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ServerModule } from '../server/server.module.js';
+import { BackupMetrics } from './backup-metrics.js';
 import { ClusterMetrics } from './cluster-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { MetricsController } from './metrics.controller.js';
@@ -14,6 +15,6 @@ import { ServerMetrics } from './server-metrics.js';
 @Module({
   imports: [ClusterModule, HealthModule, InstancesModule, OperationsModule, ServerModule],
   controllers: [MetricsController],
-  providers: [ClusterMetrics, DaemonMetrics, MetricsService, ServerMetrics],
+  providers: [BackupMetrics, ClusterMetrics, DaemonMetrics, MetricsService, ServerMetrics],
 })
 export class MetricsModule {}

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../store.port.js';
+import { BackupMetrics } from './backup-metrics.js';
 import { ClusterMetrics } from './cluster-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { projectSeries } from './project-series.js';
@@ -12,11 +13,12 @@ export class ServerMetrics {
     @StoreOf private readonly store: Store,
     @Inject(DaemonMetrics) private readonly daemon: DaemonMetrics,
     @Inject(ClusterMetrics) private readonly cluster: ClusterMetrics,
+    @Inject(BackupMetrics) private readonly backups: BackupMetrics,
   ) {}
 
   /** @param allowed The projects of a restricted caller, which gets no series about the daemon, pools or members. */
   async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
     const own = allowed === undefined ? await Promise.all([this.daemon.text(), this.cluster.text()]) : [];
-    return [projectSeries(this.store, allowed), ...own].join('');
+    return [projectSeries(this.store, allowed), this.backups.text(allowed), ...own].join('');
   }
 }

@@ -1,3 +1,4 @@
+import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listNodes } from '@incus/db/repositories/nodes.repository.js';
@@ -6,6 +7,7 @@ import { listProjects } from '@incus/db/repositories/projects.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
 import { listWarnings } from '@incus/db/repositories/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { listJobPlans, renderJob } from '../backup-repositories/jobs/job-plans.js';
 
 /** Descriptions are free text. The rest repeats the profiles. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['description', 'profileContents', 'expandedConfig', 'expandedDevices']);
@@ -27,6 +29,14 @@ export function clusterState(view: View): Readonly<Record<string, readonly objec
     'instances.jsonl': trimmed(listInstances(view, undefined)),
     'networks.jsonl': onEachMember(({ name }) => listNetworks(view, name, undefined)),
     'storage-pools.jsonl': onEachMember(({ id }) => listStoragePools(view, id)),
+    'backup-repositories.jsonl': listBackupRepositories(view).map(({ name, url, config, secrets, damage }) => ({
+      name,
+      url,
+      config,
+      login: Object.keys(secrets),
+      damage,
+    })),
+    'backup-jobs.jsonl': listJobPlans(view).map((plan) => renderJob(view, plan, Date.now())),
     'warnings.jsonl': listWarnings(view, undefined),
   };
 }

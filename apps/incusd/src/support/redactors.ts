@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { allConfigEntries } from '@incus/db/repositories/config-values.repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
+import { allConfigEntries, type ConfigEntry } from '@incus/db/repositories/config-values.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { StoreOf } from '../store.port.js';
@@ -15,6 +16,12 @@ export class Redactors {
   ) {}
 
   make(): Redactor {
-    return new Redactor(new KnownSecrets([...this.store.readNow(allConfigEntries), ...Object.entries(this.serverConfig.config())]));
+    // Whatever its name, each secret of a repository counts as a password.
+    const ofRepositories = this.store
+      .readNow(listBackupRepositories)
+      .flatMap(({ secrets }) => Object.values(secrets).map((value): ConfigEntry => ['password', value]));
+    return new Redactor(
+      new KnownSecrets([...this.store.readNow(allConfigEntries), ...ofRepositories, ...Object.entries(this.serverConfig.config())]),
+    );
   }
 }

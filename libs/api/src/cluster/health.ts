@@ -26,14 +26,23 @@ export interface HealthMember {
   checked: boolean;
 }
 
-export interface HealthBackups {
+export interface HealthSnapshots {
   /** Instances and custom volumes of the checked members whose `snapshots.schedule` is active. */
   scheduled: number;
   /** Those of them that lack the snapshot that was last due. */
   overdue: number;
-  /** Backups that are stored on the servers. */
+}
+
+export interface HealthBackups {
+  /** Instances, custom volumes and control planes with a schedule for backups to a repository, also on offline members. */
+  scheduled: number;
+  /** Those of them whose last backup failed, or cannot run. */
+  failed: number;
+  /** Those of them that lack the backup that was last due. */
+  overdue: number;
+  /** Exports that are stored on the servers. */
   stored: number;
-  /** RFC 3339; null without stored backups. */
+  /** RFC 3339; null without stored exports. */
   newest_stored_at: string | null;
 }
 
@@ -47,6 +56,7 @@ export interface HealthReport {
   /** How many more members may fail at once without loss of the quorum. Negative without a quorum. */
   fault_tolerance: number;
   members: HealthMember[];
+  snapshots: HealthSnapshots;
   backups: HealthBackups;
   /** Critical ones first. */
   findings: HealthFinding[];

@@ -21,8 +21,8 @@ export const health = command({
   long: `Check the health of the cluster or server
 
 Checks the quorum, members, versions, database replicas, clocks, disks, storage
-pools, certificates, tokens, instances and snapshot schedules, and prints the
-commands that fix each problem. It needs no quorum.
+pools, certificates, tokens, instances, and the schedules of snapshots and
+backups, and prints the commands that fix each problem. It needs no quorum.
 
 The exit status is 0 if all is well, 1 for warnings, and 2 for critical findings
 or if the server cannot be asked.`,
@@ -67,7 +67,7 @@ async function ask(cli: Cli, remote: string, format: string): Promise<HealthRepo
   }
 }
 
-function summaryOf({ status, checked_by, fault_tolerance, members, backups }: HealthReport): string[] {
+function summaryOf({ status, checked_by, fault_tolerance, members, snapshots, backups }: HealthReport): string[] {
   const checked = members.filter((member) => member.checked).length;
   const ofCluster = [
     `Members: ${checked} of ${members.length} checked, as seen from ${checked_by}`,
@@ -76,8 +76,9 @@ function summaryOf({ status, checked_by, fault_tolerance, members, backups }: He
   return [
     `Status: ${status.toUpperCase()}`,
     ...(checked_by === '' ? [] : ofCluster),
-    `Snapshot schedules: ${backups.scheduled} active, ${backups.overdue} overdue`,
-    `Stored backups: ${backups.stored}${backups.newest_stored_at === null ? '' : `, the newest from ${backups.newest_stored_at}`}`,
+    `Snapshot schedules: ${snapshots.scheduled} active, ${snapshots.overdue} overdue`,
+    `Backup schedules: ${backups.scheduled} active, ${backups.failed} failed, ${backups.overdue} overdue`,
+    `Exports stored on the servers: ${backups.stored}${backups.newest_stored_at === null ? '' : `, the newest from ${backups.newest_stored_at}`}`,
   ];
 }
 

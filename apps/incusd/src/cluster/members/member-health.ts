@@ -5,6 +5,8 @@ export interface Health {
   readonly status: 'Online' | 'Offline' | 'Evacuated' | 'Evacuating' | 'Restoring';
   readonly message: string;
   readonly isReachable: boolean;
+  /** Set if it is offline for lack of heartbeats. */
+  readonly silentMs?: number;
 }
 
 /** What this member knows about another one. */
@@ -40,7 +42,7 @@ export function healthOf(
   const silentMs = isReachable ? 0 : sinceHeartbeatMs;
   if (silentMs >= thresholdMs) {
     const heardAt = new Date(nowMs - silentMs).toISOString();
-    return { status: 'Offline', message: `No heartbeat for ${seconds(silentMs)} (${heardAt})`, isReachable };
+    return { status: 'Offline', message: `No heartbeat for ${seconds(silentMs)} (${heardAt})`, isReachable, silentMs };
   }
   if (node.state === 'evacuated') return { status: 'Evacuated', message: 'Unavailable due to maintenance', isReachable };
   if (node.state === 'evacuating') return { status: 'Evacuating', message: 'Unavailable due to maintenance', isReachable };

@@ -23,10 +23,14 @@ export const ofEachMember =
 export function incus(
   verb: string,
   args: readonly string[] = [],
-  scope: { readonly project?: string; readonly target?: string } = {},
+  scope: { readonly project?: string; readonly target?: string; readonly flags?: readonly string[] } = {},
 ): string {
   const { project = '', target = '' } = scope;
-  const flags = [...(project === '' || project === DEFAULT_PROJECT ? [] : ['--project', project]), ...(target ? ['--target', target] : [])];
+  const flags = [
+    ...(scope.flags ?? []),
+    ...(project === '' || project === DEFAULT_PROJECT ? [] : ['--project', project]),
+    ...(target ? ['--target', target] : []),
+  ];
   const words = args.some((arg) => arg.startsWith('-')) ? [...flags, '--', ...args] : [...args, ...flags];
   return shellCommand('incus', ...verb.split(' '), ...words);
 }

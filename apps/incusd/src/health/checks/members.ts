@@ -85,12 +85,13 @@ function availability({ name, answer }: Member): Finding[] {
     ];
   }
   if (answer.kind !== 'silent') return [];
-  const { isOffline, instances } = answer;
+  const { isOffline, instances, silentMs } = answer;
+  const reason = silentMs === undefined ? answer.message : `No heartbeat for ${duration(silentMs)}`;
   const affected = instances === 0 ? '' : `. It ran ${counted(instances, 'instance')}`;
   return [
     {
       severity: isOffline && instances > 0 ? 'critical' : 'warning',
-      message: `The member is unreachable: ${answer.message}${affected}`,
+      message: `The member is unreachable: ${reason}${affected}`,
       advice: `Check the network, and restart the daemon ${onHost(name)}`,
       commands: [RESTART],
     },

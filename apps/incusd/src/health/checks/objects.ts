@@ -40,8 +40,8 @@ export const instances: Check = ofEachMember((own) =>
   })),
 );
 
-export const backups: Check = ofEachMember(({ snapshots, clock }, { name: target }) =>
-  snapshots.overdue.map(({ project, name, pool, dueMs, newestMs }) => {
+export const snapshots: Check = ofEachMember(({ snapshots: { overdue }, clock }, { name: target }) =>
+  overdue.map(({ project, name, pool, dueMs, newestMs }) => {
     const subject = pool === undefined ? `Instance ${named(name, project)}` : `Volume ${named(name, project)} of pool ${quote(pool)}`;
     const newest = newestMs === undefined ? 'It has no snapshot' : `Its newest snapshot is ${duration(clock.sentMs - newestMs)} old`;
     return {
@@ -65,6 +65,7 @@ const isDiskChecked = ({ members, self }: ClusterFacts, member: string): boolean
 export const warnings: Check = (facts) =>
   facts.warnings
     .filter(({ kind }) => WARNING_TYPES[kind].severity === 'high' || kind === 'autostartFailure')
+    .filter(({ kind }) => kind !== 'backupFailed')
     .filter(({ kind, location }) => kind !== 'diskFull' || !isDiskChecked(facts, location))
     .map(({ uuid, kind, location, entity, message }) => ({
       severity: kind === 'diskFull' || kind === 'storagePoolUnavailable' ? 'critical' : 'warning',

@@ -2,11 +2,18 @@
 import type { NodeState } from '@incus/db/repositories/nodes.repository.js';
 import type { WarningRecord } from '@incus/db/repositories/warnings.repository.js';
 import type { MemberFacts } from '../../member/member-facts.js';
+import type { BackupFacts } from './backup-facts.js';
 
 export type Answer =
   | { readonly kind: 'facts'; readonly facts: MemberFacts; readonly askedMs: number; readonly answeredMs: number }
   /** It sends no heartbeats. @param instances Those that ran on it. @param isOffline For longer than `cluster.offline_threshold`. */
-  | { readonly kind: 'silent'; readonly message: string; readonly isOffline: boolean; readonly instances: number }
+  | {
+      readonly kind: 'silent';
+      readonly message: string;
+      readonly isOffline: boolean;
+      readonly instances: number;
+      readonly silentMs?: number | undefined;
+    }
   /** Its release has no health checks. */
   | { readonly kind: 'older' }
   | { readonly kind: 'error'; readonly message: string };
@@ -52,5 +59,7 @@ export interface ClusterFacts {
   readonly credentials: readonly Credential[];
   /** Those that are neither acknowledged nor resolved. */
   readonly warnings: readonly WarningRecord[];
+  readonly repositoryBackups: BackupFacts;
+  /** The exports that are stored on the servers. */
   readonly backups: { readonly count: number; readonly newestAt: string | undefined };
 }

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { HostCheck } from '@incus/api/host/doctor.js';
+import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { runProbes } from '@incus/drivers/host/host-check.js';
@@ -10,6 +11,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { NetworksHere } from '../../networks/state/networks-here.js';
 import { StorageFacts } from '../../storage/storage-facts.port.js';
 import { StoreOf } from '../../store.port.js';
+import { backupProbes } from './backup-probes.js';
 import { containerProbes } from './container-probes.js';
 import { networkProbes } from './network-probes.js';
 import { storageProbes } from './storage-probes.js';
@@ -36,6 +38,7 @@ export class DoctorService {
       this.machineChecks(),
       runProbes('networks', networkProbes(this.networks.routedByHost)),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
+      runProbes('storage', this.store.readNow(listBackupRepositories).length === 0 ? {} : backupProbes(this.settings.paths.sidecar)),
     ]);
     return areas.flat();
   }

@@ -1,0 +1,87 @@
+/** The state of the backups in repositories. It only reads the database, so it also covers the objects on offline members. */
+import type { BackupJob } from '@incus/api/storage/backup-repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type JobPlan, listJobPlans, statusOf } from '../../backup-repositories/jobs/job-plans.js';
+
+export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
+  /** Of a custom volume; otherwise empty. */
+  readonly pool: string;
+  /** The member that has the instance or the local volume. Empty if no single member has it, and on a single server. */
+  readonly member: string;
+  /** Why the schedule cannot be followed. */
+  readonly problem: string;
+  /** Of the last attempt. It stays while the next one runs. */
+  readonly error: string;
+  readonly isOverdue: boolean;
+  readonly succeededMs: number | undefined;
+}
+
+/** A custom volume without a backup schedule that is attached to an instance with one. */
+export interface UncoveredVolume extends Pick<ScheduledJob, 'project' | 'pool' | 'name' | 'member' | 'repository'> {
+  readonly instance: Pick<InstanceRecord, 'project' | 'name'>;
+}
+
+export interface BackupFacts {
+  readonly jobs: readonly ScheduledJob[];
+  /** `damage` is empty for a repository in which no verification has found any. */
+  readonly repositories: readonly { readonly name: string; readonly damage: string }[];
+  readonly uncovered: readonly UncoveredVolume[];
+}
+
+type MemberName = (nodeId: number | null | undefined) => string;
+
+export const hasFailed = ({ problem, error }: ScheduledJob): boolean => problem !== '' || error !== '';
+
+export function backupFacts(view: View, nowMs: number, isClustered: boolean): BackupFacts {
+  const names = new Map(isClustered ? listNodes(view).map(({ id, name }) => [id, name]) : []);
+  const memberName: MemberName = (nodeId) => names.get(nodeId ?? 0) ?? '';
+  const plans = listJobPlans(view).filter(({ schedule }) => schedule !== '');
+  return {
+    jobs: plans.map((plan) => jobOf(plan, nowMs, memberName)),
+    repositories: listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
+    uncovered: uncoveredVolumes(view, plans, memberName),
+  };
+}
+
+function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJob {
+  const { subject, kind, state, problem } = plan;
+  const volume = subject?.kind === 'volume' ? subject.volume : undefined;
+  return {
+    repository: plan.repositoryName,
+    type: subject?.type ?? (kind === 'prune' || kind === 'verify' ? kind : 'server'),
+    project: subject?.project ?? '',
+    name: subject?.name ?? '',
+    pool: volume?.pool ?? '',
+    member: memberName((volume ?? subject)?.nodeId),
+    problem,
+    error: state?.error ?? '',
+    isOverdue: statusOf(plan, nowMs) === 'overdue',
+    succeededMs: Date.parse(state?.succeededAt ?? '') || undefined,
+  };
+}
+
+function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: MemberName): UncoveredVolume[] {
+  const found = new Map<number, UncoveredVolume>();
+  for (const { subject, repositoryName: repository } of plans) {
+    if (subject?.kind !== 'instance') continue;
+    const instance = { project: subject.project, name: subject.name };
+    for (const { id, project, pool, name, nodeId, contentType, config } of attachedVolumes(view, subject.instance))
+      if (contentType !== 'iso' && !config['backups.schedule'] && !found.has(id))
+        found.set(id, { project, pool, name, member: memberName(nodeId), repository, instance });
+  }
+  return [...found.values()];
+}
+
+const attachedVolumes = (view: View, { project, nodeId, expandedDevices }: InstanceRecord): StorageVolumeRecord[] =>
+  Object.values(expandedDevices).flatMap(({ type, pool = '', source = '' }) => {
+    if (type !== 'disk' || pool === '' || source === '') return [];
+    const [name = ''] = source.split('/');
+    return (
+      findStorageVolume(view, { project: effectiveProject(view, project, 'storage.volumes'), pool, type: 'custom', name, nodeId }) ?? []
+    );
+  });
