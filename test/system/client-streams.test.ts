@@ -80,6 +80,20 @@ test.each([
   ok(`cat archive | incus ${importing}`);
 });
 
+test.each(stockClient70() === undefined ? ['ours'] : ['ours', 'stock'])(
+  'the client "%s" exports directly, and imports with overrides',
+  (name) => {
+    const incus = name === 'ours' ? 'incus' : `INCUS_CONF=client-7.0 ${stockClient70()}`;
+    const shown = ok(`${incus} export -q c1 ${name}.tar.gz
+    ${incus} import -q ${name}.tar.gz ${name} -c user.town=Köln -d root,size=1GiB
+    ${incus} storage volume export -q default v1 ${name}-volume.tar.gz
+    ${incus} storage volume import -q default ${name}-volume.tar.gz ${name}
+    incus config get ${name} user.town
+    incus config device get ${name} root size`);
+    expect(shown).toBe('Köln\n1GiB\n');
+  },
+);
+
 test('the logs of an instance that never ran are empty', () => {
   expect(ok('incus info c1 --show-log')).toMatch(/\nLog:\n+$/);
   expect(ok('incus console c1 --show-log').trim()).toBe('');

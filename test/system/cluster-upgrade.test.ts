@@ -66,6 +66,7 @@ test('this version serves beside release 0.1.0, refuses what that lacks, and can
   expect(JSON.parse(await ok(1, 'query /1.0/x-instance-glances?name=upgraded2'))).toMatchObject([{ name: 'upgraded2' }]);
   expect(JSON.parse(await ok(1, 'query /1.0/x-usage/instances/upgraded2'))).toMatchObject({ step: 10 });
   expect(await refused(1, 'project set default restricted.images.servers=example.com')).toContain('members "m2", "m3" run an older one');
+  expect(await ok(1, 'query /1.0')).not.toContain('direct_backup');
   expect(await refused(1, 'cluster upgrade')).toContain('member "m2" runs 0.1.0, which has no upgrade command');
   expect(await refused(1, 'cluster upgrade --finalize')).toContain('members "m2", "m3" must be upgraded first');
   await installBesideOld(2, ROOT);

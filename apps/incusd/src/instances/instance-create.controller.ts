@@ -9,6 +9,7 @@ import { readJson } from '../http/body.js';
 import { accepted, acceptedElsewhere, type Reply } from '../http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../http/request.js';
 import { BackupImportService } from './backups/backup-import.service.js';
+import { parseOverrides } from './backups/import-overrides.js';
 import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
@@ -33,7 +34,8 @@ export class InstanceCreateController {
   async create(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @QueryOf query: URLSearchParams): Promise<Reply> {
     const target = query.get('target') ?? '';
     if (request.headers['content-type'] === 'application/octet-stream') {
-      const options = { name: headerText(request, 'x-incus-name'), pool: headerText(request, 'x-incus-pool') };
+      const overrides = parseOverrides(headerText(request, 'x-incus-config'), headerText(request, 'x-incus-devices'));
+      const options = { name: headerText(request, 'x-incus-name'), pool: headerText(request, 'x-incus-pool'), overrides };
       return accepted(await this.imports.receive(caller, (request.body as Readable | undefined) ?? Readable.from([]), options));
     }
     const asked = decode(InstancesPostSchema, await readJson(request));

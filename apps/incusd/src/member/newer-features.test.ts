@@ -19,7 +19,7 @@ const RELEASED = JSON.parse(readFileSync(join(import.meta.dirname, '../../../../
 };
 
 /** For a new key of a different kind of object, first make its service call `requireSettings`. */
-const ASK_THE_GATE = /^(server|cluster_group|project|instance|kernel|devices\/.*)$/;
+const ASK_THE_GATE = /^(server|cluster_group|project|instance|kernel|storage_.*|devices\/.*)$/;
 
 const keysOfThisRelease = (): (readonly [entity: string, key: string])[] =>
   Object.entries(configurationMetadata().configs).flatMap(([entity, groups]) =>

@@ -61,11 +61,12 @@ const syslogValues: Uses = ({ config }) =>
     return newer.flatMap((value) => (value === undefined ? [] : [`${quote(value)} for logging target ${quote(name)}`]));
   });
 
-/** Keys, values and device options. Only the server, cluster groups, projects, profiles and instances are checked against them. */
+/** Keys, values and device options. Only the server, cluster groups, projects, profiles, instances, pools and volumes are checked against them. */
 export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] = [
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
   [key('authorization.scriptlet'), 19],
   ...Object.keys(BACKUP_RULES).map((name) => [key(name), 21] as const),
+  [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
   [key('core.login_expiry'), 20],
@@ -76,6 +77,8 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('restricted.images.servers'), 19],
   [key('restricted.storage-pools.access'), 19],
   [key('restricted.virtual-machines.nesting'), 19],
+  [key('snapshots.expiry.manual'), 21],
+  [key('volume.snapshots.expiry.manual'), 21],
   [keysBelow('instances.vm.cpu.'), 19],
   [cpuTopology, 19],
   [vmNesting, 19],
@@ -101,6 +104,8 @@ export const NEWER_FEATURES = {
   // Their tables, and the members `user/NAME` of groups.
   browserLogins: 20,
   backupRepositories: 21,
+  // Release 0.1.0 ignores the headers of these extensions. A stock client would save an empty file as its direct backup.
+  backupExtensions: 21,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -6,6 +6,7 @@ import { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { DriversModule } from '../drivers/drivers.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
 import { DriverFacts } from '../drivers/driver-facts.port.js';
+import { type Peers, PeersOf } from '../member/peers.js';
 import { ExtensionListOf } from './extensions.js';
 import { HttpsListener } from './https-listener.js';
 import { InternalController } from './internal.controller.js';
@@ -36,7 +37,7 @@ import { EnvironmentService } from './environment.service.js';
     EventTargets,
     SqlService,
     { provide: DriverFacts.token, useExisting: DriverFactsService },
-    { provide: ExtensionListOf.token, useValue: supportedExtensions },
+    { provide: ExtensionListOf.token, inject: [PeersOf.token], useFactory: (peers: Peers) => () => supportedExtensions(peers.gate) },
   ],
   exports: [DoctorService, ServerConfigService, HttpsListener],
 })

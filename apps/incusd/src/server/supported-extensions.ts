@@ -1,4 +1,5 @@
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
+import type { VersionGate } from '../member/version-gate.js';
 
 /**
  * The extensions of 6.0 that work here. Add a name together with its feature, because clients act on it. Leave out an extension whose
@@ -410,14 +411,21 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'instances_state_os_info',
 ]);
 
-/** In the contract's order. */
-export const supportedExtensions = (): readonly string[] => LIST;
+/** In the contract's order. @param gate Leaves out what a member of the previous release would get wrong. */
+export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly string[] =>
+  gate?.has('backupExtensions') === false ? LIST.filter((name) => !OF_BACKUPS.includes(name)) : LIST;
+
+const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
 /** Of releases after 6.0, in their order. */
 const LATER: readonly string[] = [
   'clustering_groups_config',
   'clustering_groups_vm_cpu_definition',
   'network_address_set',
+  'backup_s3_upload',
+  'snapshot_manual_expiry',
+  'backup_override_config',
+  'direct_backup',
   'network_address_set_ip_ranges',
   'memory_hotplug',
   'network_forward_snat',

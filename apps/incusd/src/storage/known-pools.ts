@@ -1,11 +1,13 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { Settings } from '../config/settings.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
+import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { DeviceNodeGuard } from './device-node-guard.js';
@@ -23,7 +25,12 @@ export class KnownPools {
     @MemberNameOf private readonly memberName: MemberName,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(DeviceNodeGuard) private readonly deviceNodes: DeviceNodeGuard,
+    @PeersOf private readonly peers: Peers,
   ) {}
+
+  requireKnownToMembers(config: ConfigMap, before: ConfigMap): void {
+    this.peers.gate.requireSettings(before, config);
+  }
 
   /** @param onChange Called when pools or members may have changed. */
   follow(onChange: () => void): void {

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf, notFound } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
@@ -114,6 +115,11 @@ export class PoolMounts {
 
   specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {
     return this.known.specOf(pool);
+  }
+
+  /** Every member has to know the keys that are new in the configuration of a pool or volume. @throws Fault `invalid` */
+  requireKnownToMembers(config: ConfigMap, before: ConfigMap = {}): void {
+    this.known.requireKnownToMembers(config, before);
   }
 
   /** This member's key in the database. */

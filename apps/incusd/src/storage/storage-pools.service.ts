@@ -104,6 +104,7 @@ export class StoragePoolsService {
     requireName(storagePoolNameError, post.name);
     if (post.driver === '') throw invalid('No driver provided');
     for (const own of [{}, ...Object.values(post.x_member_config ?? {})]) requireShortLists([post.config, own]);
+    this.mounts.requireKnownToMembers(post.config);
     const announced = (context?: Readonly<Record<string, string>>) => poolEvent(caller, 'storage-pool-created', post.name, context);
     await this.alone(post.name, async () => {
       if (target !== '') await this.clustered.define(target, post, announced({ target }));
@@ -144,6 +145,7 @@ export class StoragePoolsService {
       const current = getStoragePool(view, this.mounts.memberId(view), name);
       const put = this.kept(current, change(this.render(caller, view, current, target)), target);
       requireShortLists([put.config], [current.config]);
+      this.mounts.requireKnownToMembers(put.config, current.config);
       validateChanges(put.config, current.config, (config) => driver.pools.validate(config));
       if (current.localStatus === 'Created') checkPoolChange(driver.definition, current.config, put.config);
       return { current, put };

@@ -114,6 +114,7 @@ export class StorageVolumesService {
     const key = { pool, project, type: 'custom', name: post.name, nodeId, contentType } as const;
     const config = withPoolPresets(spec.config, 'custom', post.config, contentType);
     requireShortLists([config]);
+    this.mounts.requireKnownToMembers(post.config);
     if (contentType === 'block') requireUsableDiskSize('size', post.config['size']);
     const presets = withPoolPresets(spec.config, 'custom', {}, contentType);
     validateChanges(config, presets, (judged) => driver.volumes.validate('custom', judged, post.name, contentType));

@@ -108,6 +108,7 @@ export class VolumeCopyService {
     const config = Object.keys(post.config).length > 0 ? post.config : from.config;
     const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: volume.contentType };
     requireShortLists([config]);
+    this.mounts.requireKnownToMembers(config, from.config);
     const { driver } = this.mounts.usable(pool);
     validateChanges(config, from.config, (judged) => driver.volumes.validate('custom', judged, post.name, volume.contentType));
     return {

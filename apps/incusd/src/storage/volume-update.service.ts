@@ -37,6 +37,7 @@ export class VolumeUpdateService {
       const volume = findVolume(view, this.mounts.memberId(view), caller.project, named);
       const put = change(this.volumes.render(caller, view, volume));
       requireShortLists([put.config], [volume.config]);
+      this.mounts.requireKnownToMembers(put.config, volume.config);
       validateChanges(put.config, volume.config, (config) =>
         driver.volumes.validate(volume.type, config, diskName(volume), volume.contentType),
       );

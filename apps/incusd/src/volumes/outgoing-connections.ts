@@ -1,7 +1,7 @@
 /** The daemon connects from the host's network. A client of a restricted project does not get to choose where to. */
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { imageServerAllowed, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { imageServerAllowed, isRestrictedProject, unverifiedDownloadsAllowed } from '@incus/api/projects/project-restrictions.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -35,4 +35,12 @@ export function requireImageServer(view: View, project: string, url: string): vo
   const host = URL.canParse(url) ? new URL(url).host : url;
   if (!imageServerAllowed(getProject(view, project).config, host))
     throw new Fault('forbidden', `Image server ${quote(host)} isn't allowed in this project`);
+}
+
+/** A restricted project uploads backups only to the servers that it may push images to by name. @throws Fault `forbidden` */
+export function requireBackupTarget(view: View, project: string, url: string): void {
+  const { config } = getProject(view, project);
+  const { host } = new URL(url);
+  if (unverifiedDownloadsAllowed(config) && imageServerAllowed(config, host)) return;
+  throw new Fault('forbidden', `Backup target ${quote(host)} isn't allowed in this project: it is not in restricted.images.servers`);
 }

@@ -4,6 +4,7 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { BackupFiles } from './backups/backup-files.js';
 import { BackupSweeper } from './backups/backup-sweeper.js';
 import { Backups } from './backups/backups.js';
+import { StreamedBackups } from './backups/streamed-backups.js';
 import { Uploads } from './backups/uploads.js';
 import { DaemonFolders } from './daemon-folders.js';
 import { IntentLog } from './intent-log.js';
@@ -17,6 +18,7 @@ const shared = [
   IntentLog,
   BackupFiles,
   Backups,
+  StreamedBackups,
   BackupSweeper,
   Uploads,
   Snapshots,

@@ -1,3 +1,4 @@
+import { backupTarget } from '../values/backup-target.schema.js';
 import { type Shape, flag, struct, text, timestamp } from '../values/go-json.schema.js';
 import type { InstanceBackupPost, InstanceBackupsPost } from './instance-backup.js';
 
@@ -7,11 +8,12 @@ const instanceBackupsPostFields = {
   instance_only: flag,
   optimized_storage: flag,
   compression_algorithm: text,
+  target: backupTarget,
 } satisfies Shape<InstanceBackupsPost>;
 
 const instanceBackupPostFields = {
   name: text,
 } satisfies Shape<InstanceBackupPost>;
 
-export const InstanceBackupsPostSchema = struct<InstanceBackupsPost>(instanceBackupsPostFields, ['target']);
+export const InstanceBackupsPostSchema = struct<InstanceBackupsPost>(instanceBackupsPostFields);
 export const InstanceBackupPostSchema = struct<InstanceBackupPost>(instanceBackupPostFields);

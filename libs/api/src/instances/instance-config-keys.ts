@@ -147,6 +147,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'snapshots.schedule.stopped': any(optional(isBool)),
   'snapshots.pattern': any(anything),
   'snapshots.expiry': any(expiryError),
+  'snapshots.expiry.manual': any(expiryError),
   'volatile.apply_template': any(anything),
   'volatile.base_image': any(anything),
   'volatile.cloud-init.instance-id': any(optional(isUuid)),

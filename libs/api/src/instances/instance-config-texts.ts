@@ -39,6 +39,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'snapshots.schedule.stopped': ['Also takes scheduled snapshots while the instance is stopped.', '`false`'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],
   'snapshots.expiry': ['Age at which new snapshots are deleted, such as `2w` or `1d 12H`.', 'never'],
+  'snapshots.expiry.manual': ['Replaces `snapshots.expiry` for snapshots that are taken by hand.', '`snapshots.expiry`'],
 
   'agent.nic_config': ['Whether the agent sets the names and MTUs of NICs from the device configuration.', '`false`'],
   'limits.memory.hotplug': ['Maximum for memory hotplug: a size, `true` for the memory of the host, or `false`.', '`true` from 1 GiB on'],

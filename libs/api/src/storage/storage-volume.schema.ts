@@ -10,6 +10,7 @@ import {
   textMap,
   timestamp,
 } from '../values/go-json.schema.js';
+import { backupTarget } from '../values/backup-target.schema.js';
 import type {
   StorageVolumeBackupPost,
   StorageVolumeBackupsPost,
@@ -90,6 +91,7 @@ const storageVolumeBackupsPostFields = {
   volume_only: flag,
   optimized_storage: flag,
   compression_algorithm: text,
+  target: backupTarget,
 } satisfies Shape<StorageVolumeBackupsPost>;
 
 const storageVolumeBackupPostFields = {
@@ -104,5 +106,5 @@ export const StorageVolumeSnapshotsPostSchema = struct<StorageVolumeSnapshotsPos
 export const StorageVolumeSnapshotPostSchema = struct<StorageVolumeSnapshotPost>(storageVolumeSnapshotPostFields);
 export const StorageVolumeSnapshotPutSchema = struct<StorageVolumeSnapshotPut>(storageVolumeSnapshotPutFields);
 export const StorageVolumeSnapshotPutPatchSchema = patch<StorageVolumeSnapshotPut>(storageVolumeSnapshotPutFields);
-export const StorageVolumeBackupsPostSchema = struct<StorageVolumeBackupsPost>(storageVolumeBackupsPostFields, ['target']);
+export const StorageVolumeBackupsPostSchema = struct<StorageVolumeBackupsPost>(storageVolumeBackupsPostFields);
 export const StorageVolumeBackupPostSchema = struct<StorageVolumeBackupPost>(storageVolumeBackupPostFields);

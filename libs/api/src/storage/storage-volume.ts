@@ -1,5 +1,6 @@
 /** `/1.0/storage-pools/{pool}/volumes`. Fields are in the order of the contract. */
 
+import type { BackupTarget } from '../values/backup-target.js';
 import type { ConfigMap } from '../values/config-map.js';
 
 export interface StorageVolumesPost extends StorageVolumePut {
@@ -70,6 +71,8 @@ export interface StorageVolumeBackupsPost {
   volume_only: boolean;
   optimized_storage: boolean;
   compression_algorithm: string;
+  /** The backup is uploaded there, and not kept. */
+  target?: BackupTarget | null;
 }
 
 export interface StorageVolumeBackupPost {

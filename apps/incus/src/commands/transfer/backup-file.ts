@@ -3,14 +3,14 @@ import { open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import type { Operation } from '@incus/api/server/operation.js';
 import { messageOf } from '@incus/base/fault.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
+import { type IncusClient, path } from '@incus/client/incus-client.js';
 import { RunningOperation } from '@incus/client/running-operation.js';
 import { eventsFor, runOperation, waitFor } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { printRaw, printWarning } from '../../output/stdio.js';
 import { systemErrorText } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
-import { isStandardOutput } from './save-reply.js';
+import { BrokenDownload, isStandardOutput, saveReply } from './save-reply.js';
 
 export const isStandardInput = (file: string): boolean => ['-', '/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'].includes(file);
 
@@ -84,6 +84,7 @@ export async function importBackup({ client, url, file, quiet, importing, ...wan
 }
 
 const DAY_MS = 24 * 60 * 60 * 1000;
+const REASON_MS = 5000;
 
 export interface BackupExport {
   readonly client: IncusClient;
@@ -101,10 +102,42 @@ export interface BackupExport {
   readonly fetchFailed: string;
 }
 
-/** Has the server make a backup, saves it in a file and removes it from the server. */
+/** Saves a new backup in a file. Nothing stays on the server. */
 export async function exportBackup(wanted: BackupExport): Promise<void> {
-  const { client, url } = wanted;
   const quiet = wanted.quiet || isStandardOutput(wanted.file);
+  const progress = new Progress(quiet, (state) => `${wanted.exporting}: ${state}`);
+  if (await wanted.client.hasExtension('direct_backup')) await exportDirectly(wanted, progress);
+  else await exportStored({ ...wanted, quiet }, progress);
+  progress.done('Backup exported successfully!');
+}
+
+/** The server sends the backup while it packs it. */
+async function exportDirectly({ client, url, options, file, ...texts }: BackupExport, progress: Progress): Promise<void> {
+  const reply = await client
+    .stream('POST', url, { body: options, headers: { accept: 'application/octet-stream' } })
+    .catch((error: unknown) => {
+      throw new Error(`${texts.createFailed}: ${messageOf(error)}`, { cause: error });
+    });
+  try {
+    await saveReply(reply, file, progress);
+  } catch (error) {
+    if (!(error instanceof BrokenDownload)) throw error;
+    throw new Error(`${texts.fetchFailed}: ${(await failureOf(client, reply.headers['x-incus-operation'])) || error.message}`, {
+      cause: error,
+    });
+  }
+}
+
+/** Why the operation behind a download failed. Empty if the server does not say. */
+async function failureOf(client: IncusClient, id: unknown): Promise<string> {
+  if (typeof id !== 'string') return '';
+  const asked = client.get<Operation>(path`/1.0/operations/${id}`, { signal: AbortSignal.timeout(REASON_MS) });
+  return (await asked.catch(() => undefined))?.value.err ?? '';
+}
+
+/** Has the server make a backup, downloads it and removes it from the server. */
+async function exportStored(wanted: BackupExport, progress: Progress): Promise<void> {
+  const { client, url, quiet } = wanted;
   // A backup nobody fetches goes away by itself.
   const body = { name: '', expires_at: new Date(Date.now() + DAY_MS).toISOString(), ...wanted.options };
   const preparing = new Progress(quiet, (state) => `${wanted.preparing}: ${state}`);
@@ -112,7 +145,6 @@ export async function exportBackup(wanted: BackupExport): Promise<void> {
     throw new Error(`${wanted.createFailed}: ${messageOf(error)}`, { cause: error });
   });
   const backup = decodeURIComponent(done.resources?.['backups']?.[0]?.split('?')[0]!.split('/').pop() ?? '');
-  const progress = new Progress(quiet, (state) => `${wanted.exporting}: ${state}`);
   const backupUrl = `${url}/${encodeURIComponent(backup)}`;
   try {
     await download(client, `${backupUrl}/export`, wanted.file, progress);
@@ -124,5 +156,4 @@ export async function exportBackup(wanted: BackupExport): Promise<void> {
     const removal = client.operation('DELETE', backupUrl).then((operation) => operation.wait());
     await removal.catch((error: unknown) => printWarning(`Backup "${backup}" stays on the server for a day: ${messageOf(error)}`));
   }
-  progress.done('Backup exported successfully!');
 }

@@ -12,6 +12,9 @@ import { transferProgress } from '../../output/transfer-progress.js';
 /** Whether data goes to standard output, where nothing else may be printed then. */
 export const isStandardOutput = (file: string): boolean => ['-', '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'].includes(file);
 
+/** The connection ended before the body did. */
+export class BrokenDownload extends Error {}
+
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
@@ -44,7 +47,7 @@ async function* chunksOf(reply: IncomingMessage, progress: Progress): AsyncGener
     }
   } catch (error) {
     if (reply.errored !== error) throw error;
-    throw new Error(`The download broke off (${messageOf(error)}). The log of the server may say why`, { cause: error });
+    throw new BrokenDownload(`The download broke off (${messageOf(error)}). The log of the server may say why`, { cause: error });
   }
 }
 

@@ -19,7 +19,11 @@ function forbidden(project: ProjectRecord, type: InstanceType, trusted: ConfigMa
 }
 
 /** @param trusted The keys that the daemon wrote. @throws Fault `invalid` for a key that the client sets or changes */
-export function refuseVolatile(project: ProjectRecord, { type, name, config }: JudgedInstance, trusted: ConfigMap): void {
+export function refuseVolatile(
+  project: ProjectRecord,
+  { type, name, config }: Pick<JudgedInstance, 'type' | 'name' | 'config'>,
+  trusted: ConfigMap,
+): void {
   const [key] = forbidden(project, type, trusted, config);
   if (key === undefined) return;
   const verb = trusted[key] === undefined ? 'Setting' : 'Changing';

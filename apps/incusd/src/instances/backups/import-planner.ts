@@ -5,7 +5,7 @@ import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { requireVolumeOptions } from '@incus/db/repositories/admission/project-rules.js';
 import { expand } from '@incus/db/repositories/instances.repository.js';
 import { getProfile } from '@incus/db/repositories/profiles.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { BackedUpVolume } from '@incus/drivers/documents/backup-index.js';
@@ -17,18 +17,20 @@ import { StoreOf } from '../../store.port.js';
 import { checkBackend } from '../../volumes/backups/volume-archive.js';
 import { knownConfig } from '../../volumes/known-config.js';
 import { ConfigChecks } from '../admission/config-checks.js';
-import { withTrustedVolatile } from '../admission/guarded-volatile.js';
+import { refuseVolatile, withTrustedVolatile } from '../admission/guarded-volatile.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { withOwnIdentity } from '../core/own-identity.js';
 import { randomMac } from '../devices/nic/random-mac.js';
 import { type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../create/new-instance-planner.js';
 import type { VolumeRows } from '../create/volume-rows.js';
-import { planRestore, refuseShifted, type RestoredSnapshot, typeOf } from './restore-plan.js';
+import { type ImportOverrides, withConfig, withoutOverrides } from './import-overrides.js';
+import { planRestore, refuseShifted, type Restored, type RestoredSnapshot, typeOf } from './restore-plan.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
   readonly name: string;
   readonly pool: string;
+  readonly overrides?: ImportOverrides | undefined;
 }
 
 export interface ImportPlan extends NewInstancePlan {
@@ -54,7 +56,9 @@ export class ImportPlanner {
 
   /** @param file The uploaded archive. @throws Fault */
   async plan(caller: Caller, file: string, options: ImportOptions): Promise<ImportPlan> {
-    return this.planDescribed(caller, await readBackupIndex(file, caller.signal), options);
+    const config = options.overrides?.config ?? {};
+    await this.checks.raw({ config, devices: {} });
+    return this.planDescribed(caller, withConfig(await readBackupIndex(file, caller.signal), config), options);
   }
 
   /** @throws Fault */
@@ -86,6 +90,7 @@ export class ImportPlanner {
       profileProject,
       memberId,
       profiles,
+      overrides: options.overrides,
       uuid: own['volatile.uuid'] || randomUUID(),
       cloudInitId: randomUUID(),
       createdAt: new Date().toISOString(),
@@ -96,6 +101,7 @@ export class ImportPlanner {
     demandReferences(view, caller, project.name, instance);
     const origin = { isArriving: true, trusted: instance.config, snapshots: snapshots.length };
     this.planner.admit(view, { ...instance, expanded }, origin);
+    if (options.overrides !== undefined) this.admitOverrides(project, restored, options.overrides);
     for (const snapshot of snapshots) {
       const own = { config: snapshot.config, devices: snapshot.devices };
       this.checks.knownToMembers({ ...own, type });
@@ -116,6 +122,16 @@ export class ImportPlanner {
     };
     requireVolumeOptions(view, { ...plan.volume, config: volumeRows.volume.config });
     return { ...plan, backup, snapshots, volumeRows };
+  }
+
+  /** Overrides are a client's own values: they get neither the leniency for what a backup brings, nor the trust in its volatile keys. */
+  private admitOverrides(project: ProjectRecord, { instance, expanded }: Restored, overrides: ImportOverrides): void {
+    const { type, name } = instance;
+    const config = Object.fromEntries(Object.entries(overrides.config).filter(([, value]) => value !== ''));
+    refuseVolatile(project, { type, name, config }, {});
+    // The plan has dropped unknown keys.
+    const own = { config: { ...instance.config, ...config }, devices: instance.devices };
+    this.checks.instance(type, { own, expanded, name }, project.name, withoutOverrides(expanded, overrides));
   }
 
   /** The pool of the request, else that of the backup, else that of the project's default profile. @throws Fault */

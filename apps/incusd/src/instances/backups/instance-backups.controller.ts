@@ -1,10 +1,12 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
 import type { InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instances/instance-backup.js';
 import { InstanceBackupPostSchema, InstanceBackupsPostSchema } from '@incus/api/instances/instance-backup.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { accepted, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
 import { fileReply } from '../../http/file-reply.js';
+import { DirectDownload, wantsDownload } from '../../volumes/backups/direct-download.js';
 import { InstanceBackupsService } from './instance-backups.service.js';
 
 @Controller('1.0/instances/:instance/backups')
@@ -23,8 +25,11 @@ export class InstanceBackupsController {
     @CallerOf caller: Caller,
     @PathName('instance') instance: string,
     @Json(InstanceBackupsPostSchema) post: InstanceBackupsPost,
+    @HttpRequest request: FastifyRequest,
   ): Promise<Reply> {
-    return accepted(await this.backups.create(caller, instance, post));
+    const download = wantsDownload(request) ? new DirectDownload() : undefined;
+    const operation = await this.backups.create(caller, instance, post, download);
+    return download?.reply(operation, caller.signal) ?? accepted(operation);
   }
 
   @Get(':backup')

@@ -9,6 +9,8 @@ import { type Caller, link } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { defaultCompression } from '../../volumes/backups/backup-rules.js';
 import { Backups } from '../../volumes/backups/backups.js';
+import type { DirectDownload } from '../../volumes/backups/direct-download.js';
+import { StreamedBackups } from '../../volumes/backups/streamed-backups.js';
 import { requireAllowed } from '../../volumes/restrictions.js';
 import { StoreOf } from '../../store.port.js';
 import { InstancesService } from '../listing/instances.service.js';
@@ -24,6 +26,7 @@ export class InstanceBackupsService {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceBackupKind) private readonly kind: InstanceBackupKind,
     @Inject(Backups) private readonly backups: Backups,
+    @Inject(StreamedBackups) private readonly streamed: StreamedBackups,
   ) {}
 
   async list(caller: Caller, instanceName: string): Promise<InstanceBackup[]> {
@@ -41,12 +44,18 @@ export class InstanceBackupsService {
     return this.backups.export(caller, this.kind, instance, name);
   }
 
-  async create(caller: Caller, instanceName: string, post: InstanceBackupsPost): Promise<Operation> {
+  async create(caller: Caller, instanceName: string, post: InstanceBackupsPost, download?: DirectDownload): Promise<Operation> {
     this.store.readNow((view) => requireAllowed(view, caller.project, 'backup'));
     const instance = await this.instances.record(caller, instanceName);
     const compression = post.compression_algorithm || this.store.readNow((view) => defaultCompression(view, instance.project));
     const { name, expires_at: expiresAt, instance_only: withoutSnapshots, optimized_storage: optimized } = post;
     const wanted = { name, expiresAt, compression, withoutSnapshots, optimized };
+    const streamed = this.streamed.begin(
+      { caller, kind: this.kind, owner: instance, wanted, shown: shown(instance) },
+      download,
+      post.target,
+    );
+    if (streamed !== undefined) return streamed;
     return this.backups.create(caller, this.kind, instance, wanted, (backup) => {
       const backups = [link(instance.project, 'instances', instance.name, 'backups', backup)];
       return { ...shown(instance), resources: { ...shown(instance).resources, backups } };

@@ -186,6 +186,29 @@ describe('a backup import', () => {
     expect(readdirSync(join(slice.dir, 'storage-pools', 'other', 'containers'))).toEqual(['d']);
   });
 
+  test('applies overrides to the instance, and not to its snapshots', async () => {
+    const config = Buffer.from('user.a= user.b=ä=1').toString('latin1');
+    const headers = { 'x-incus-name': 'd', 'x-incus-config': config, 'x-incus-devices': 'root,size=1GiB gone,type=none' };
+    expect(await slice.outcome(await upload(await file(), headers))).toBe('');
+    const after = await instance('d');
+    expect([after.config['user.a'], after.config['user.b']]).toEqual([undefined, 'ä=1']);
+    expect(after.devices).toEqual({ root: { type: 'disk', path: '/', pool: 'pool', size: '1GiB' }, gone: { type: 'none' } });
+    expect(await slice.ok('GET', '/1.0/instances/d/snapshots/s0')).toMatchObject({ config: { 'user.a': 'b' } });
+  });
+
+  test('refuses bad overrides, also values that it accepts in a backup', async () => {
+    const content = await file();
+    for (const [header, value, message] of [
+      ['config', 'user.a=two words', 'Failed to parse config <key>=<value>: "words"'],
+      ['config', 'no.such=1', 'no.such'],
+      ['config', 'cloud-init.network-config=[', 'yaml: line 1'],
+      ['devices', 'a=b,c', 'Failed to parse device'],
+      ['devices', 'eth9,name=x', 'have a device "eth9"'],
+      ['devices', 'root,pool=other', 'cannot be placed in the storage pool'],
+    ] as const)
+      expect((await upload(content, { 'x-incus-name': 'd', [`x-incus-${header}`]: value })).error).toContain(message);
+  });
+
   test('leaves nothing behind when writing rows or directories fails', async () => {
     const content = await file();
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));

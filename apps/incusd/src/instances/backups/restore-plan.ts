@@ -14,6 +14,7 @@ import { staysStateful } from '../core/arriving-state.js';
 import { devicesOfType, rootDisk } from '../core/device-selectors.js';
 import { missingVolatile } from '../devices/device-rules.js';
 import { adoptedConfig } from '../core/own-identity.js';
+import { type ImportOverrides, withDevices } from './import-overrides.js';
 
 interface ProfileContent {
   readonly config: ConfigMap;
@@ -29,6 +30,8 @@ export interface Chosen {
   readonly memberId: number;
   /** Contents of the instance's profiles, in their order. */
   readonly profiles: readonly ProfileContent[];
+  /** Only the devices are applied here. */
+  readonly overrides?: ImportOverrides | undefined;
   /** The backup's UUID, or a new one if an existing instance has it. */
   readonly uuid: string;
   /** For cloud-init, unless the backup has one. */
@@ -57,7 +60,9 @@ export interface Restored {
 export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
   const { container } = backup.config;
   const type = typeOf(backup);
-  const devices = withRootDisk(container, chosen);
+  const own = withRootDisk(container, chosen);
+  const { overrides } = chosen;
+  const devices = overrides ? withDevices(own, expand({ config: {}, devices: own }, chosen.profiles).devices, overrides) : own;
   const volatile = { uuid: chosen.uuid, cloudInitId: chosen.cloudInitId };
   const config = restoredConfig(type, container.config, volatile);
   const expanded = expand({ config, devices }, chosen.profiles);

@@ -93,6 +93,12 @@ describe('a snapshot', () => {
     expect(Math.round((Date.parse(expiries[1] ?? '') - Date.now()) / 86_400_000)).toBe(2);
   });
 
+  test('expires by snapshots.expiry.manual before snapshots.expiry', async () => {
+    await slice.ok('PATCH', C1, { config: { 'snapshots.expiry': '2d', 'snapshots.expiry.manual': '1w' } });
+    await take();
+    expect(Math.round((Date.parse((await snapshot('snap0')).expires_at) - Date.now()) / 86_400_000)).toBe(7);
+  });
+
   test.each([
     [{ name: '..' }, 'Invalid snapshot name ".."'],
     [{ name: 'a/b' }, 'Invalid snapshot name: Cannot contain "/"'],

@@ -80,11 +80,9 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
     const pool = this.mounts.usable(volume.pool);
     if (volume.contentType === 'iso') {
       // The file as it was imported, without what fills its last block.
-      await pipeline(
-        createReadStream(await requireDisk(pool.driver.volumes.path(pool.spec, refOf(volume))), { end: Number(volume.config['size']) - 1 }),
-        createWriteStream(order.target, { mode: 0o600 }),
-      );
-      return;
+      const disk = await requireDisk(pool.driver.volumes.path(pool.spec, refOf(volume)));
+      const content = createReadStream(disk, { end: Number(volume.config['size']) - 1 });
+      return order.sink?.(content) ?? pipeline(content, createWriteStream(order.target, { mode: 0o600 }));
     }
     const config = await this.store.read((view) => describeVolume(view, this.owner(view, volume.id), order.withSnapshots));
     const snapshots = config.volume_snapshots.map((snapshot) => snapshot.name);

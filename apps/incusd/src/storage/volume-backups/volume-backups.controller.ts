@@ -1,10 +1,12 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
 import type { StorageVolumeBackupPost, StorageVolumeBackupsPost } from '@incus/api/storage/storage-volume.js';
 import { StorageVolumeBackupPostSchema, StorageVolumeBackupsPostSchema } from '@incus/api/storage/storage-volume.schema.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { accepted, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
 import { fileReply } from '../../http/file-reply.js';
+import { DirectDownload, wantsDownload } from '../../volumes/backups/direct-download.js';
 import type { NamedVolume } from '../volume-names.js';
 import { VolumeOfPath } from '../volume-of-path.js';
 import { VolumeBackupsService } from './volume-backups.service.js';
@@ -28,8 +30,11 @@ export class VolumeBackupsController {
     @CallerOf caller: Caller,
     @VolumeOfPath volume: NamedVolume,
     @Json(StorageVolumeBackupsPostSchema) post: StorageVolumeBackupsPost,
+    @HttpRequest request: FastifyRequest,
   ): Promise<Reply> {
-    return accepted(await this.backups.create(caller, volume, post));
+    const download = wantsDownload(request) ? new DirectDownload() : undefined;
+    const operation = await this.backups.create(caller, volume, post, download);
+    return download?.reply(operation, caller.signal) ?? accepted(operation);
   }
 
   @Get(':backup')

@@ -8,6 +8,8 @@ import { type Caller, link } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { defaultCompression } from '../../volumes/backups/backup-rules.js';
 import { Backups } from '../../volumes/backups/backups.js';
+import type { DirectDownload } from '../../volumes/backups/direct-download.js';
+import { StreamedBackups } from '../../volumes/backups/streamed-backups.js';
 import { requireAllowed } from '../../volumes/restrictions.js';
 import { StoreOf } from '../../store.port.js';
 import { findVolume } from '../custom-volumes.js';
@@ -24,6 +26,7 @@ export class VolumeBackupsService {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeBackupKind) private readonly kind: VolumeBackupKind,
     @Inject(Backups) private readonly backups: Backups,
+    @Inject(StreamedBackups) private readonly streamed: StreamedBackups,
   ) {}
 
   async list(caller: Caller, named: NamedVolume): Promise<StorageVolumeBackup[]> {
@@ -44,7 +47,7 @@ export class VolumeBackupsService {
     return this.backups.export(caller, this.kind, volume, name);
   }
 
-  async create(caller: Caller, named: NamedVolume, post: StorageVolumeBackupsPost): Promise<Operation> {
+  async create(caller: Caller, named: NamedVolume, post: StorageVolumeBackupsPost, download?: DirectDownload): Promise<Operation> {
     requireCustom(named);
     const volume = await this.store.read((view) => {
       requireAllowed(view, projectOfVolume(view, caller.project, 'custom'), 'backup');
@@ -53,7 +56,12 @@ export class VolumeBackupsService {
     const compression = post.compression_algorithm || this.store.readNow((view) => defaultCompression(view));
     const { name, expires_at: expiresAt, volume_only: withoutSnapshots, optimized_storage: optimized } = post;
     const wanted = { name, expiresAt, compression, withoutSnapshots, optimized };
-    return this.backups.create(caller, this.kind, volume, wanted, (backup) => shown(caller, named, backup));
+    const streamed = this.streamed.begin(
+      { caller, kind: this.kind, owner: volume, wanted, shown: shown(caller, named) },
+      download,
+      post.target,
+    );
+    return streamed ?? this.backups.create(caller, this.kind, volume, wanted, (backup) => shown(caller, named, backup));
   }
 
   async rename(caller: Caller, named: NamedVolume, name: string, post: StorageVolumeBackupPost): Promise<Operation> {
@@ -85,7 +93,8 @@ export class VolumeBackupsService {
   }
 }
 
-function shown({ project }: Caller, named: NamedVolume, backup: string): OperationShown {
+function shown({ project }: Caller, named: NamedVolume, backup?: string): OperationShown {
   const address = addressOf(named);
-  return { project, resources: { storage_volumes: [link(project, ...address)], backups: [link(project, ...address, 'backups', backup)] } };
+  const backups = backup === undefined ? undefined : { backups: [link(project, ...address, 'backups', backup)] };
+  return { project, resources: { storage_volumes: [link(project, ...address)], ...backups } };
 }

@@ -202,6 +202,7 @@ export class VolumeImportService {
     if (findStorageVolume(view, key) !== undefined) throw conflict(`Volume ${quote(name)} already exists in pool ${quote(pool)}`);
     const now = new Date().toISOString();
     const known = (config: ConfigMap): ConfigMap => knownConfig(driver, { type: 'custom', name: '', contentType }, config);
+    this.mounts.requireKnownToMembers(known(described.config));
     return {
       backup,
       volume: {

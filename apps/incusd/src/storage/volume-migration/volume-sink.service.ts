@@ -82,6 +82,7 @@ export class VolumeSinkService {
     const usable = this.mounts.usable(pool);
     travelTypes(usable, contentType);
     requireShortLists([post.config]);
+    this.mounts.requireKnownToMembers(post.config);
     usable.driver.volumes.validate('custom', post.config, post.name, contentType);
     const { target, existing } = await this.store.read((view) => {
       const nodeId = this.mounts.memberId(view);
@@ -221,7 +222,9 @@ export class VolumeSinkService {
     // A stock source says here how large the snapshot is.
     const { size, ...others } = config;
     const given = size === '0' ? others : config;
-    return { description, config: knownConfig(driver, target, given) };
+    const known = knownConfig(driver, target, given);
+    this.mounts.requireKnownToMembers(known);
+    return { description, config: known };
   }
 }
 

@@ -3,6 +3,7 @@ import { lstatSync } from 'node:fs';
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
+import { Settings } from '../../config/settings.js';
 import { DaemonFolders } from '../daemon-folders.js';
 import { KeyedTurns } from '../keyed-turns.js';
 import type { OwnerKey } from '../owner-key.js';
@@ -29,7 +30,15 @@ export const customPlace = (pool: string, key: string): BackupPlace => `custom/$
 export class BackupFiles {
   private readonly turns = new KeyedTurns();
 
-  constructor(@Inject(DaemonFolders) private readonly folders: DaemonFolders) {}
+  constructor(
+    @Inject(DaemonFolders) private readonly folders: DaemonFolders,
+    @Settings private readonly settings: Settings,
+  ) {}
+
+  /** For the few small files of a backup that is not stored. It is in memory, so such a backup needs no free disk space. */
+  get notesDirectory(): string {
+    return this.settings.paths.run;
+  }
 
   /** One at a time for the backups of one owner, and none while all of them move to another volume. */
   exclusive<T>(owner: OwnerKey, work: () => Promise<T>): Promise<T> {
@@ -92,9 +101,9 @@ export class BackupFiles {
 
   /** Removes what earlier runs of the daemon were still working on. */
   async clearWorking(): Promise<void> {
-    const root = this.folders.path('backups');
-    for (const name of await readdir(root))
-      if (name.startsWith(WORKING_PREFIX)) await rm(join(root, name), { recursive: true, force: true });
+    for (const root of [this.folders.path('backups'), this.notesDirectory])
+      for (const name of await readdir(root))
+        if (name.startsWith(WORKING_PREFIX)) await rm(join(root, name), { recursive: true, force: true });
   }
 
   private folder(place: BackupPlace): string {

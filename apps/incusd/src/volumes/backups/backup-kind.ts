@@ -1,5 +1,6 @@
 import type { BackupTable } from '@incus/db/repositories/backups.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import type { BackupPackRequest } from '@incus/drivers/image/backup/backup-pack.js';
 import type { OwnerKey } from '../owner-key.js';
 import type { BackupPlace } from './backup-files.js';
 
@@ -10,7 +11,7 @@ export interface BackupOwner {
   readonly name: string;
 }
 
-export interface PackOrder {
+export interface PackOrder extends Pick<BackupPackRequest, 'sink' | 'notesDirectory'> {
   readonly withSnapshots: boolean;
   /** In the format of the pool's own driver. */
   readonly optimized: boolean;

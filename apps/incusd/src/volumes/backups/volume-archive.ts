@@ -25,7 +25,7 @@ export interface PackedVolume {
 export async function packVolume({ driver, spec }: UsablePool, volume: PackedVolume, order: PackOrder): Promise<void> {
   const { ref, layout, description } = volume;
   const { snapshots } = volume.index;
-  const { compression, target, onProgress, signal } = order;
+  const { compression, target, sink, notesDirectory, onProgress, signal } = order;
   await driver.volumes.activate(spec, ref);
   const canStream = snapshots.length === 0 || (await driver.transfers.canStreamSnapshots(spec, ref));
   const streams = order.optimized && canStream ? driver.backups : undefined;
@@ -33,7 +33,7 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
     { ...volume.index, backend: driver.definition.name, pool: spec.name, optimized: streams !== undefined },
     streams?.hasHeader,
   );
-  const archive = { index, compression, target, onProgress, signal };
+  const archive = { index, compression, target, sink, notesDirectory, onProgress, signal };
   if (streams === undefined) {
     await requireNoChildren({ driver, spec }, ref);
     const trees = [];

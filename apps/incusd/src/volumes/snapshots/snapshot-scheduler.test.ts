@@ -152,7 +152,12 @@ test('removes what has expired, and nothing else', async () => {
 });
 
 test('snapshots of volumes come and expire as those of instances do', async () => {
-  const config = { 'snapshots.schedule': '30 4 29 2 *', 'snapshots.expiry': '1H', 'snapshots.pattern': 'auto-%d' };
+  const config = {
+    'snapshots.schedule': '30 4 29 2 *',
+    'snapshots.expiry': '1H',
+    'snapshots.expiry.manual': '1d',
+    'snapshots.pattern': 'auto-%d',
+  };
   await slice.ok('POST', '/1.0/storage-pools/pool/volumes', { name: 's', type: 'custom', config });
   const names = async (): Promise<string[]> => {
     const snapshots: StorageVolumeSnapshot[] = await slice.ok('GET', '/1.0/storage-pools/pool/volumes/custom/s/snapshots?recursion=1');
@@ -167,6 +172,12 @@ test('snapshots of volumes come and expire as those of instances do', async () =
   clock.set(new Date(Date.now() + 2 * 3_600_000));
   await scheduler.tick(kinds);
   expect([await names(), existsSync(onDisk)]).toEqual([[], false]);
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/storage-pools/pool/volumes/custom/s/snapshots', { name: 'manual' }))).toBe('');
+  await scheduler.tick(kinds);
+  expect(await names()).toEqual(['s/manual']);
+  clock.advance(24 * 3_600_000);
+  await scheduler.tick(kinds);
+  expect(await names()).toEqual([]);
 });
 
 test('leaves instances and volumes of other members to them', async () => {

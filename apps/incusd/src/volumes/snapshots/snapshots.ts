@@ -15,13 +15,15 @@ import { ForeignObjects } from '../foreign-objects.port.js';
 export interface RequestedSnapshot {
   /** Empty: by `snapshots.pattern`. */
   readonly name: string;
-  /** Null: by `snapshots.expiry`. */
+  /** Null: by the configuration. */
   readonly expiresAt: string | null;
   readonly stateful: boolean;
+  /** `snapshots.expiry.manual` does not apply. */
+  readonly isScheduled?: boolean;
 }
 
 /** A snapshot by the owner's configuration alone. */
-export const UNNAMED: RequestedSnapshot = { name: '', expiresAt: null, stateful: false };
+export const UNNAMED: RequestedSnapshot = { name: '', expiresAt: null, stateful: false, isScheduled: true };
 
 /**
  * Takes, renames and deletes snapshots of instances and of custom volumes.
@@ -71,8 +73,8 @@ export class Snapshots {
     const config = kind.config(owner);
     const name = post.name === '' ? this.nextName(kind, owner, config['snapshots.pattern'] ?? '', now) : post.name;
     kind.checkName(owner, name);
-    const expiresAt =
-      post.expiresAt === null ? expiryAfter(now, config['snapshots.expiry'] ?? '')?.toISOString() : expiryOf(post.expiresAt);
+    const age = (post.isScheduled ? '' : config['snapshots.expiry.manual']) || (config['snapshots.expiry'] ?? '');
+    const expiresAt = post.expiresAt === null ? expiryAfter(now, age)?.toISOString() : expiryOf(post.expiresAt);
     return { name, expiresAt, stateful: post.stateful };
   }
 

@@ -1,8 +1,8 @@
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { allPieces } from '../../disk/disk-content.js';
 import { bytesOfDisk } from '../../disk/disk-file.js';
-import { packTar } from '../packing/image-pack.js';
+import { type PackFlow, packTar } from '../packing/image-pack.js';
 import { encodeEntry, padding } from '../archive/tar-format.js';
 
 /** A tree that goes into a backup. */
@@ -27,6 +27,9 @@ export interface BackupPackRequest {
   readonly compression: string;
   /** The file to write. On failure it may be there in part: the caller removes it. */
   readonly target: string;
+  readonly sink?: PackFlow['sink'];
+  /** Holds `index.yaml` and `backup.yaml` while tar runs. Default: the directory of `target`. */
+  readonly notesDirectory?: string | undefined;
   /** Called with every chunk: bytes written to the file so far, except for squashfs. */
   readonly onProgress?: (writtenBytes: number) => void;
   readonly signal?: AbortSignal;
@@ -40,7 +43,8 @@ export interface BackupPackRequest {
  * @throws Fault `invalid` for an unusable compression, `internal` when a program fails
  */
 export async function packBackup(request: BackupPackRequest): Promise<void> {
-  const scratch = await mkdtemp(`${request.target}.index-`);
+  const { target, notesDirectory = dirname(target) } = request;
+  const scratch = await mkdtemp(join(notesDirectory, `${basename(target)}.index-`));
   try {
     await writeFile(join(scratch, 'index.yaml'), request.index, { mode: 0o644 });
     if (request.config !== undefined) await writeFile(join(scratch, 'backup.yaml'), request.config, { mode: 0o400 });

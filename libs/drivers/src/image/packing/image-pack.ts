@@ -131,6 +131,8 @@ async function withMetadata<T>(request: PackRequest, pack: (sources: readonly st
 export interface PackFlow extends Pick<PackRequest, 'compression' | 'target' | 'signal' | 'onProgress'> {
   /** Entries of the archive that come before those of tar. */
   readonly before?: () => AsyncIterable<Buffer>;
+  /** Takes the archive instead of `target`, which only squashfs then needs. The chunks also end if packing fails. */
+  readonly sink?: ((chunks: AsyncIterable<Buffer>) => Promise<void>) | undefined;
 }
 
 /**
@@ -145,7 +147,12 @@ export async function packTar(sources: readonly string[], flow: PackFlow): Promi
   // The arguments may rename entries, but the names of extended headers would still reveal the host's paths.
   const tar = await startTar(sources, '.');
   // tar's word for files that differ from what it first saw.
-  await through({ ...tar, tolerated: 1 }, compression, silent, writtenTo(onProgress));
+  await through(
+    { ...tar, tolerated: 1 },
+    compression,
+    silent,
+    flow.sink === undefined ? writtenTo(onProgress) : passedTo(flow.sink, onProgress),
+  );
 }
 
 /** `metadata.yaml` of an image, in Incus' order. YAML 1.1, so that `yes` as text stays text for every reader. */
@@ -320,3 +327,8 @@ const writtenTo = (onProgress: PackFlow['onProgress']): Sink<void> => ({
     pipeline(onProgress === undefined ? source : counted(source, { onProgress }), createWriteStream(target, { mode: 0o600 })),
   found: () => Promise.resolve(),
 });
+
+function passedTo(sink: NonNullable<PackFlow['sink']>, onProgress: PackFlow['onProgress']): Sink<void> {
+  const write = (source: AsyncIterable<Buffer>): Promise<void> => sink(onProgress === undefined ? source : counted(source, { onProgress }));
+  return { write, found: (target) => write(createReadStream(target)) };
+}

@@ -16,6 +16,7 @@ const SCHEDULE_ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly
 const SNAPSHOT_RULES: Rules = {
   size: optional(isSize),
   'snapshots.expiry': expiryError,
+  'snapshots.expiry.manual': expiryError,
   'snapshots.schedule': optional((value) => scheduleError(value, SCHEDULE_ALIASES)),
   'snapshots.pattern': anything,
 };

@@ -11,6 +11,7 @@ export const VOLUME_TEXTS: KeyTexts = {
   'security.unmapped': ['Containers see the host ids of files.', '`false`'],
   size: ['Size of the volume.', 'no limit; 10GiB for a disk'],
   'snapshots.expiry': ['Age at which new snapshots are deleted, such as `2w` or `1d 12H`.', 'never'],
+  'snapshots.expiry.manual': ['Replaces `snapshots.expiry` for snapshots that are taken by hand.', '`snapshots.expiry`'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],
   ...BACKUP_TEXTS,
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily` and so on.', 'never'],

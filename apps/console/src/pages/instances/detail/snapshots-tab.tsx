@@ -139,7 +139,7 @@ function CreateSnapshot({ instance }: { readonly instance: Instance }): ReactNod
   const [name, setName] = useState('');
   const [days, setDays] = useState('');
   const [stateful, setStateful] = useState(false);
-  const usual = instance.expanded_config?.['snapshots.expiry'];
+  const usual = instance.expanded_config?.['snapshots.expiry.manual'] || instance.expanded_config?.['snapshots.expiry'];
   return (
     <FormDialog
       title={`Take a snapshot of ${instance.name}`}
