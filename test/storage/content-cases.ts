@@ -26,6 +26,9 @@ type BringsNoFiles =
   | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
+/** Only cluster members send these, and only volumes that have passed the check on arrival there. */
+type BetweenMembers = `replicas.${string}`;
+
 /** A VM's volume has no files of its user. `hole-cases.ts` tries this method with a link. */
 type ForVmsOnly = 'volumes.copyWithBlankDisk';
 
@@ -42,7 +45,7 @@ interface Trip {
 type Way = (trip: Trip) => Promise<readonly string[]>;
 
 /** A new method of drivers does not compile until it is here, or in {@link BringsNoFiles}. */
-const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly>, Way> = {
+const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly | BetweenMembers>, Way> = {
   'volumes.create': async ({ bed, pool, source, target }) => {
     await bed.driver.volumes.create(pool, target, never, copyOf(bed, source));
     return [bed.pathOf(target)];

@@ -13,6 +13,7 @@ import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
 import { HOLE_CASES } from './hole-cases.js';
 import { KEY_CASES } from './key-cases.js';
 import { OWNERSHIP_CASES } from './ownership-cases.js';
+import { REPLICA_CASES } from './replica-cases.js';
 import { STREAM_CASES } from './stream-cases.js';
 import { TENANT_ZFS_CASES } from './tenant-zfs-cases.js';
 
@@ -73,6 +74,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       KEY_CASES,
       HOLE_CASES,
       STREAM_CASES,
+      REPLICA_CASES,
       CONTENT_CASES,
     ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);

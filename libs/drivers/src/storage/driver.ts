@@ -5,6 +5,7 @@ import type { Rules } from './config/volume-config.js';
 import type { OptimizedBackups } from './contract/backups.js';
 import type { Images } from './contract/images.js';
 import type { Pools } from './contract/pools.js';
+import type { Replicas } from './contract/replicas.js';
 import type { Snapshots } from './contract/snapshots.js';
 import type { Config } from './contract/specs.js';
 import type { Transfers } from './contract/transfers.js';
@@ -23,6 +24,8 @@ export interface StorageDriver {
   readonly transfers: Transfers;
   /** Undefined: the driver has no format of its own. */
   readonly backups?: OptimizedBackups | undefined;
+  /** Undefined: the driver's volumes cannot be replicated. */
+  readonly replicas?: Replicas;
   /** Ends all background work before the daemon exits. Volumes and mounts stay. */
   stop(): Promise<void>;
 }

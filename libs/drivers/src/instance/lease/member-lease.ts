@@ -1,4 +1,4 @@
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
@@ -30,6 +30,13 @@ export class MemberLease {
     const path = join(this.runDir, 'lease');
     writeFileSync(`${path}.new`, `${untilNs} ${bootId()} ${epoch}\n`, { mode: 0o600 });
     renameSync(`${path}.new`, path);
+  }
+
+  /** Puts an instance that may be running under the lease, as a start does. @param epoch Undefined: takes it out. */
+  cover(key: string, epoch: string | undefined): void {
+    const path = join(this.runDir, key, 'leased');
+    if (epoch === undefined) rmSync(path, { force: true });
+    else if (existsSync(join(this.runDir, key)) && !existsSync(path)) writeFileSync(path, epoch);
   }
 
   /** Turns fencing off on this member. The fence process exits by itself. */

@@ -5,11 +5,13 @@ import type { ReceiveOrder, SendOrder } from '../transport/volume-transfer.js';
 import type { NativeStreams, TreeParts } from '../tree-driver/tree-parts.js';
 import { limitTo } from '../trees/back-end.js';
 import { type Receiver, receiveStreams, sendStreams } from './backup-streams.js';
+import { BtrfsReplicas } from './btrfs-replicas.js';
 import { receiveStreamsOver, sendStreamsOver, STREAMS } from './migration-streams.js';
 
 /** Migration and optimized backups by `btrfs send` and `btrfs receive`. */
 export class BtrfsStreams implements NativeStreams {
   readonly type = STREAMS;
+  readonly replicas = new BtrfsReplicas();
   readonly backups: OptimizedBackups = {
     hasHeader: true,
     send: async (pool, volume, request) => {

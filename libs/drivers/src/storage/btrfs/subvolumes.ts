@@ -32,7 +32,7 @@ export async function isReadOnly(path: string): Promise<boolean> {
   return (await runOk(['btrfs', 'property', 'get', '-t', 'subvol', path, 'ro'])).trim() === 'ro=true';
 }
 
-/** A received subvolume becomes writable only by force. That is safe: ours are never the base of an incremental stream. */
+/** A received subvolume becomes writable only by force. That is safe: the bases of incremental streams are replica trees, which stay read-only. */
 export async function setReadOnly(path: string, readonly: boolean): Promise<void> {
   await runOk(['btrfs', 'property', 'set', '-f', '-t', 'subvol', path, 'ro', String(readonly)]);
 }

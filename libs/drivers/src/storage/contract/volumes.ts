@@ -19,7 +19,7 @@ export interface Volumes {
   /** Absolute path of the volume's directory. Its files are available after {@link activate}. */
   path(pool: PoolSpec, volume: VolumeRef): string;
   exists(pool: PoolSpec, volume: VolumeRef): Promise<boolean>;
-  /** Every volume in the pool, whether or not the database knows it. Unpacked images are not listed. */
+  /** Every volume in the pool, whether or not the database knows it. Unpacked images and replica trees are not listed. */
   list(pool: PoolSpec): Promise<VolumeRef[]>;
 
   /**

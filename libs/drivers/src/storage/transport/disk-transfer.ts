@@ -48,7 +48,7 @@ export async function sendDisk(
 
 const RECORD_BYTES = 16;
 
-function recordOf(at: number, length: number): Buffer {
+export function recordOf(at: number, length: number): Buffer {
   const record = Buffer.alloc(RECORD_BYTES);
   record.writeBigUInt64BE(BigInt(at));
   record.writeBigUInt64BE(BigInt(length), 8);
@@ -77,7 +77,7 @@ export async function receiveDisk(
 }
 
 /** What {@link recordOf} describes; the last piece is empty, and at the end of the disk. */
-async function* placed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Piece> {
+export async function* placed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Piece> {
   let rest: Buffer = Buffer.alloc(0);
   let [at, missing] = [0, 0];
   let isOver = false;

@@ -10,6 +10,10 @@ export type RsyncFeature = 'xattrs' | 'delete' | 'compress' | 'bidirectional';
 
 export interface RsyncOptions {
   readonly features: readonly string[];
+  /** Hard links and ACLs are kept as well. Only between our own servers. */
+  readonly isExact?: boolean;
+  /** Files may vanish while they are sent: the instance runs. */
+  readonly allowVanished?: boolean;
   readonly signal: AbortSignal;
   /** Bytes that have gone through so far. */
   readonly onProgress: (bytes: number) => void;
@@ -18,8 +22,6 @@ export interface RsyncOptions {
 export interface RsyncSendOptions extends RsyncOptions {
   /** As rsync's `--bwlimit` has it; empty: no limit. */
   readonly bandwidthLimit: string;
-  /** Files may vanish while they are sent: the instance runs. */
-  readonly allowVanished: boolean;
   /** A file in the directory that is left out, and left alone at the other end. */
   readonly without?: string | undefined;
 }
@@ -31,8 +33,9 @@ const VANISHED = 24;
 const REST_MS_MAX = 30_000;
 
 /** Incus' set: what the other side makes of the same features has to fit. */
-function featureArguments(features: readonly string[]): string[] {
+function featureArguments({ features, isExact = false }: RsyncOptions): string[] {
   return [
+    ...(isExact ? ['--hard-links', '--acls'] : []),
     // SELinux labels are each host's own.
     ...(features.includes('xattrs') ? ['--xattrs', '--filter=-x security.selinux'] : []),
     ...(features.includes('delete') ? ['--delete'] : []),
@@ -46,7 +49,7 @@ function featureArguments(features: readonly string[]): string[] {
  * @param sidecar Path of the native helper, which rsync starts to talk to the channel.
  */
 export async function sendByRsync(sidecar: string, source: string, channel: Channel, options: RsyncSendOptions): Promise<void> {
-  const { bandwidthLimit, features, without } = options;
+  const { bandwidthLimit, without } = options;
   const program = await startControlled(
     readingOnly(sidecar, source, [
       'rsync',
@@ -57,7 +60,7 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
       '--sparse',
       ...(without === undefined ? [] : [`--exclude=/${without}`]),
       ...(bandwidthLimit === '' ? [] : ['--bwlimit', bandwidthLimit]),
-      ...featureArguments(features),
+      ...featureArguments(options),
       '-e',
       `'${sidecar}' relay`,
       `${source}/`,
@@ -68,7 +71,7 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
   );
   program.stdout.resume();
   const status = await converse(program, { from: program.control, to: program.control }, channel, options);
-  if (status.code === 0 || (status.code === VANISHED && options.allowVanished)) return;
+  if (status.code === 0 || (status.code === VANISHED && options.allowVanished === true)) return;
   throw new Fault('internal', `Rsync send failed: exit status ${status.code} (${status.said})`);
 }
 
@@ -88,13 +91,13 @@ export async function receiveByRsync(sidecar: string, target: string, channel: C
       '--sparse',
       // Times are compared to the nanosecond.
       '--modify-window=-1',
-      ...featureArguments(options.features),
+      ...featureArguments(options),
       '.',
       `${target}/`,
     ]),
   );
   const status = await converse(program, { from: program.stdout, to: program.stdin }, channel, options);
-  if (status.code === 0) return;
+  if (status.code === 0 || (status.code === VANISHED && options.allowVanished === true)) return;
   if (status.said.includes('No space left on device')) throw new Fault('internal', 'Failed to receive: run out of disk space', status);
   throw invalid(`Rsync receive failed: exit status ${status.code} (${status.said})`);
 }

@@ -1,4 +1,6 @@
 import type { OptimizedBackups } from '../contract/backups.js';
+import type { ReplicaStreams } from '../contract/replicas.js';
+import type { PoolSpec, VolumeRef } from '../contract/specs.js';
 import type { Transfers } from '../contract/transfers.js';
 import type { StorageDriverDefinition } from '../driver.js';
 import type { ContentCheck } from '../layout/content-check.js';
@@ -26,4 +28,15 @@ export interface TreeParts {
 export interface NativeStreams extends Pick<Transfers, 'send' | 'receive' | 'replicate'>, Partial<Pick<Transfers, 'canStreamSnapshots'>> {
   readonly type: TransferType;
   readonly backups: OptimizedBackups;
+  readonly replicas: NativeReplicas;
+}
+
+/** What replication needs of a back end with a stream format. */
+export interface NativeReplicas extends ReplicaStreams {
+  /** Gives a new clone of a volume an ID, if it can be sent as a stream. */
+  seal(pool: PoolSpec, tree: VolumeRef): Promise<void>;
+  /** Creates a writable clone of a tree with an ID, for which that tree can be the base of a stream. */
+  branch(pool: PoolSpec, tree: VolumeRef, path: string): Promise<void>;
+  /** Frees the removed replica trees that a tree or volume was cloned from. */
+  freeAncestors?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
 }

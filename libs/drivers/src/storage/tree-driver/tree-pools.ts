@@ -5,7 +5,8 @@ import { Undo } from '@incus/base/undo.js';
 import { presets, validatePoolConfig } from '../config/volume-config.js';
 import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
-import { CONTENT_FOLDERS, isDirectory, makeFolder, makeFolders, OWN_FOLDERS } from '../layout/volume-layout.js';
+import { isReplicaName } from '../layout/replica-names.js';
+import { CONTENT_FOLDERS, isDirectory, listVolumes, makeFolder, makeFolders, OWN_FOLDERS, volumePath } from '../layout/volume-layout.js';
 import { checkPoolRemoval, requireNoVolumes } from '../trees/foreign-objects.js';
 import type { Trees } from '../trees/trees.js';
 import type { TreeParts } from './tree-parts.js';
@@ -51,7 +52,10 @@ export class TreePools implements Pools {
   }
 
   async delete(pool: PoolSpec): Promise<void> {
-    if (await isDirectory(pool.path)) await this.empty(pool);
+    if (await isDirectory(pool.path)) {
+      await this.discardReplicas(pool);
+      await this.empty(pool);
+    }
     await this.close(pool);
     await this.parts.backEnd.remove(pool);
   }
@@ -88,6 +92,14 @@ export class TreePools implements Pools {
   private async close({ path }: PoolSpec): Promise<void> {
     await this.parts.files.end(path);
     await this.parts.pools.close(path);
+  }
+
+  /** A pool that holds anything else is not going to be deleted, and keeps them. */
+  private async discardReplicas(pool: PoolSpec): Promise<void> {
+    const trees = await this.parts.pools.trees(pool);
+    makeFolders(pool, this.parts.pools.ownRoot(pool));
+    const found = await listVolumes(pool);
+    if (found.every(({ diskName }) => isReplicaName(diskName))) for (const tree of found) await trees.discard(volumePath(pool, tree));
   }
 
   /** Mounts the pool and removes our directories from it. @throws Fault `conflict` when it holds volumes or foreign objects */

@@ -20,6 +20,7 @@ import type {
 } from '../contract/specs.js';
 import type { PlannedChange, Volumes } from '../contract/volumes.js';
 import { checkLayout } from '../layout/layout-check.js';
+import { isReplicaName } from '../layout/replica-names.js';
 import { copyBesideDisk, fitArrival, fitContent, makeEmptyContent } from '../layout/volume-content.js';
 import {
   closeVolume,
@@ -60,7 +61,7 @@ export class TreeVolumes implements Volumes {
 
   async list(pool: PoolSpec): Promise<VolumeRef[]> {
     await this.parts.pools.open(pool);
-    return listVolumes(pool);
+    return (await listVolumes(pool)).filter(({ diskName }) => !isReplicaName(diskName));
   }
 
   async activate(pool: PoolSpec, volume: VolumeRef): Promise<void> {

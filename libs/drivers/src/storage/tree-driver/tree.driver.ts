@@ -1,6 +1,7 @@
 import type { OptimizedBackups } from '../contract/backups.js';
 import type { Images } from '../contract/images.js';
 import type { Pools } from '../contract/pools.js';
+import type { Replicas } from '../contract/replicas.js';
 import type { Snapshots } from '../contract/snapshots.js';
 import type { PoolSpec } from '../contract/specs.js';
 import type { Transfers } from '../contract/transfers.js';
@@ -12,6 +13,7 @@ import { OpenPools } from './open-pools.js';
 import { TreeImages } from './tree-images.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
 import { TreePools } from './tree-pools.js';
+import { TreeReplicas } from './tree-replicas.js';
 import { TreeRestores } from './tree-restores.js';
 import { TreeSnapshots } from './tree-snapshots.js';
 import { TreeStaging } from './tree-staging.js';
@@ -31,6 +33,7 @@ export class TreeDriver implements StorageDriver {
   readonly images: Images;
   readonly transfers: Transfers;
   readonly backups: OptimizedBackups | undefined;
+  readonly replicas: Replicas;
   private readonly parts: TreeParts;
 
   constructor(
@@ -53,6 +56,7 @@ export class TreeDriver implements StorageDriver {
     this.images = new TreeImages(this.parts);
     this.transfers = new TreeTransfers(this.parts, this.volumes, streams);
     this.backups = streams?.backups;
+    this.replicas = new TreeReplicas(this.parts, streams?.replicas, onProblem);
   }
 
   /** Using a pool afterwards starts its background work again. */

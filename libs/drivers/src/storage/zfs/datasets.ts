@@ -26,6 +26,9 @@ export const IMAGE_SNAPSHOT = 'readonly';
 /** Snapshots made for one copy; they go with it. */
 export const COPY_SNAPSHOT = 'copy-';
 
+/** The snapshot with which a replica tree was received. */
+export const REPLICA_SNAPSHOT = 'x-replica-';
+
 /** Snapshots of stock Incus that a clone stands in for, because their files had to change. */
 export const KEPT_SNAPSHOT = 'kept-';
 

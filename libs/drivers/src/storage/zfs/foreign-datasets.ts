@@ -14,6 +14,7 @@ import {
   lines,
   listBelow,
   pathOf,
+  REPLICA_SNAPSHOT,
   rootOf,
   SNAPSHOT,
   WITH_BOOKMARKS,
@@ -38,6 +39,7 @@ export function isOwnSnapshot(pool: PoolSpec, { name, clones }: Dataset): boolea
   // A stream may bring snapshots of any name.
   if (isStaged(pool, name) && staged.startsWith('receive-')) return true;
   if (label === IMAGE_SNAPSHOT) return folder === FOLDERS.image || folder === DELETED;
+  if (label.startsWith(REPLICA_SNAPSHOT)) return true;
   return label.startsWith(SNAPSHOT) || isTemporary(name) || (label.startsWith(KEPT_SNAPSHOT) && clones.length > 0);
 }
 

@@ -17,10 +17,12 @@ import { type ReceivePlan, receiveStreams } from './receive-streams.js';
 import { headerOf, partsOf, type StreamId, withStreams } from './send-streams.js';
 import { difference, parseHeader, refreshAnswer } from './stream-header.js';
 import { mountedPool, mountedPools, type ZfsPool } from './zfs-back-end.js';
+import { ZfsReplicas } from './zfs-replicas.js';
 
 /** Migration, copies between pools and optimized backups by `zfs send` and `zfs receive`. */
 export class ZfsStreams implements NativeStreams {
   readonly type: TransferType = { method: 'zfs', features: ZFS_FEATURES };
+  readonly replicas = new ZfsReplicas();
   readonly backups: OptimizedBackups = {
     hasHeader: false,
     send: (pool, volume, request) => this.writeFiles(pool, volume, request),

@@ -417,7 +417,7 @@ export class ZfsTrees implements FileTrees {
     }
   }
 
-  private async cloneSnapshot(snapshot: string, path: string): Promise<void> {
+  async cloneSnapshot(snapshot: string, path: string): Promise<void> {
     makePlace(path);
     await this.cloneDataset(snapshot, this.datasetOf(path));
     await this.mountNew(path);
