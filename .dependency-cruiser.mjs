@@ -24,8 +24,8 @@ const orders = {
     'login instances objects storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
-    instances profiles projects server certificates identity audit cluster guest-api backup-repositories evacuation healing health support
-    metrics usage-history cluster-log metadata`,
+    instances profiles projects server certificates identity audit cluster guest-api backup-repositories evacuation replication
+    healing health support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
   'apps/incusd/src/health': 'facts checks',
@@ -36,6 +36,7 @@ const orders = {
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
     nics leases dns zones bgp listing lifecycle`,
+  'apps/incusd/src/replication': 'core sending holding receiving moving',
   'apps/incusd/src/storage': 'volume-files volume-snapshots volume-backups volume-migration',
   'apps/incusd/src/volumes': 'snapshots backups migration',
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',

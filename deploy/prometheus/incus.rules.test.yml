@@ -159,6 +159,7 @@ tests:
       - { series: 'incus_storage_pool_size_inodes{job="lost",instance="a",pool="p"}', values: "100x130" }
       - { series: 'incus_credentials_expiring{job="lost",instance="a",type="token"}', values: "1x130" }
       - { series: 'incus_credentials_expiring{job="lost",instance="b",type="token"}', values: "1x130" }
+      - { series: 'incus_replication_current{job="lost",instance="a",project="default",name="web"}', values: "0x130" }
       - { series: 'incus_apply_failures{job="lost",instance="a"}', values: "1x130" }
       - { series: 'incus_instances_down{job="lost",instance="a"}', values: "2x130" }
       - { series: 'incus_snapshot_schedules_overdue{job="lost",instance="a"}', values: "1x130" }
@@ -175,6 +176,7 @@ tests:
       - { expr: 'count(ALERTS{alertname="IncusPoolFull",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusPoolInodesScarce",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusCredentialsExpiring",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
+      - { expr: 'count(ALERTS{alertname="IncusReplicationBehind",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusChangeNotApplied",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusInstancesDown",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusSnapshotsOverdue",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }

@@ -218,6 +218,12 @@ groups:
 
   - name: incus-instances
     rules:
+      - alert: IncusReplicationBehind
+        expr: incus_replication_current == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A copy of {{ $labels.project }}/{{ $labels.name }} is missing or overdue: incus replication list"
       - alert: IncusInstanceOutOfMemory
         expr: increase(incus_memory_OOM_kills_total[10m]) > 0
         labels: { severity: warning }

@@ -30,6 +30,7 @@ import { NetworksModule } from './networks/networks.module.js';
 import { OperationsModule } from './operations/operations.module.js';
 import { ProfilesModule } from './profiles/profiles.module.js';
 import { ProjectsModule } from './projects/projects.module.js';
+import { ReplicationModule } from './replication/replication.module.js';
 import { MemberIdentity, ServerCertificate, type ShownCertificate } from './member/certificate.js';
 import { type DiskReserve, DiskReserveOf } from './member/disk-reserve.js';
 import { type MemberName, MemberNameOf } from './member/member-name.js';
@@ -119,6 +120,7 @@ export const FEATURES = [
   BackupRepositoriesModule,
   ClusterModule,
   EvacuationModule,
+  ReplicationModule,
   HealingModule,
   HealthModule,
   SupportModule,

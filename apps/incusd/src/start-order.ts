@@ -46,6 +46,9 @@ import { NetworksReconciler } from './networks/reconcile/networks.reconciler.js'
 import { operationWebsocketRoute } from './operations/operations.upgrade.js';
 import { OperationHistory } from './operations/history/operation-history.service.js';
 import { OperationsService } from './operations/operations.service.js';
+import { ReplicasReconciler } from './replication/holding/replicas.reconciler.js';
+import { ReplicaReception, replicasRoute } from './replication/receiving/replica-reception.js';
+import { ReplicationScheduler } from './replication/sending/replication-scheduler.js';
 import { DiskWatch } from './server/disk-watch.js';
 import { HttpsListener } from './server/https-listener.js';
 import { DaemonStorageService } from './storage/daemon-storage.service.js';
@@ -152,6 +155,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
     nest.get(LeaseRenewer),
+    nest.get(ReplicasReconciler),
     nest.get(InstanceAclsReconciler),
     nest.get(DescriptionKeeper),
     nest.get(GuestApiListener),
@@ -193,6 +197,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ImageReplication),
     nest.get(ImageRefreshService),
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
+    nest.get(ReplicationScheduler),
     nest.get(NbdService),
     nest.get(DiskMomentsService),
     nest.get(ChangeRecordSweeper),
@@ -226,6 +231,7 @@ function registerUpgrades(nest: INestApplication): void {
   for (const route of nbdRoutes(nest.get(NbdService))) upgrades.register(route);
   upgrades.register(movesRoute(nest.get(MoveReception)));
   upgrades.register(liveMovesRoute(nest.get(LiveConnections)));
+  upgrades.register(replicasRoute(nest.get(ReplicaReception)));
 }
 
 /** An address that the host has lost must not keep the daemon from starting, or from listening on its other addresses. */

@@ -1,7 +1,7 @@
 import { type Candidate, explain, place, suitable, type Wish } from './placement.js';
 
 /** `cluster.evacuate` of an instance, or what was asked for when the evacuation began. */
-export type EvacuationMode = 'auto' | 'migrate' | 'live-migrate' | 'stop' | 'stateful-stop' | 'force-stop';
+export type EvacuationMode = 'auto' | 'migrate' | 'live-migrate' | 'refresh-migrate' | 'stop' | 'stateful-stop' | 'force-stop';
 
 /** What is done to one instance, in this order. Every step may be repeated. */
 export type EvacuationStep =
@@ -9,8 +9,8 @@ export type EvacuationStep =
   | { readonly kind: 'stop'; readonly graceMs: number }
   /** Keeps its memory for the next start. */
   | { readonly kind: 'stateful-stop' }
-  /** @param isLive It runs, and runs on. Default: it is stopped. */
-  | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean }
+  /** @param isLive It runs, and runs on. @param isRefresh It runs, stops for the last changes, and starts again. Default: it is stopped. */
+  | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean; readonly isRefresh?: boolean }
   | { readonly kind: 'start' };
 
 export interface MovableInstance {
@@ -105,7 +105,7 @@ interface Wanted {
 function planOne(instance: MovableInstance, { mode, reason, mayRestart }: Wanted, counts: Spread, isResumed: boolean): InstancePlan {
   if (mode === 'stateful-stop' && instance.isRunning) return { instance, steps: [{ kind: 'stateful-stop' }], reason };
   const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: mode === 'force-stop' ? 0 : instance.graceMs }] : [];
-  if (mode !== 'migrate' && mode !== 'live-migrate') return { instance, steps: stop, reason };
+  if (mode !== 'migrate' && mode !== 'live-migrate' && mode !== 'refresh-migrate') return { instance, steps: stop, reason };
   const isLive = mode === 'live-migrate' && instance.canMoveLive;
   const placement = counts.take(isLive ? liveWishIfMet(instance, counts.candidates) : instance.wish);
   if (placement.chosen === undefined)
@@ -119,11 +119,15 @@ function planOne(instance: MovableInstance, { mode, reason, mayRestart }: Wanted
   // A live migration that was asked for is tried all the same: it fails with the reason, and the instance runs on.
   if (isLive && (refusal === undefined || mayRestart !== true))
     return { instance, steps: [{ kind: 'move', to: placement.chosen, isLive: true }], reason };
+  if (instance.isRunning && (mode === 'refresh-migrate' || hasCopyOn(instance, placement.chosen)))
+    return { instance, steps: [{ kind: 'move', to: placement.chosen, isRefresh: true }], reason };
   const shouldRun = instance.isRunning || instance.startsByItself || (isResumed && instance.ranBefore);
   const start: EvacuationStep[] = shouldRun ? [{ kind: 'start' }] : [];
   const why = refusal === undefined ? reason : restartReason(placement.chosen, refusal);
   return { instance, steps: [...stop, { kind: 'move', to: placement.chosen }, ...start], reason: why };
 }
+
+const hasCopyOn = ({ wish }: MovableInstance, member: string): boolean => wish.preferred?.includes(member) === true;
 
 const restartReason = (member: string, refusal: string): string => `needs a restart: ${member} ${refusal}`;
 
@@ -145,6 +149,8 @@ export function planRestore({ member, here, away }: RestoreInput): readonly Inst
     const refusal = instance.policy === 'live-migrate' ? undefined : instance.cpuRefusals?.get(member);
     if (instance.canMoveLive && refusal === undefined)
       return { instance, steps: [{ kind: 'move', to: member, isLive: true }], reason: 'came from here' };
+    if (instance.isRunning && (instance.policy === 'refresh-migrate' || hasCopyOn(instance, member)))
+      return { instance, steps: [{ kind: 'move', to: member, isRefresh: true }], reason: 'came from here' };
     const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: instance.graceMs }] : [];
     const start: EvacuationStep[] = instance.ranBefore ? [{ kind: 'start' }] : [];
     const reason = refusal === undefined ? 'came from here' : restartReason(member, refusal);

@@ -32,6 +32,8 @@ export interface Wish {
   readonly networks: readonly string[];
   /** Members that will not do for a reason that the caller knows, by name. */
   readonly unfit?: ReadonlyMap<string, string> | undefined;
+  /** Members with a copy of the instance. They are chosen before all others, if one of them will do. */
+  readonly preferred?: readonly string[] | undefined;
   /** Somebody has decided already: no other member will do. */
   readonly member?: string | undefined;
 }
@@ -53,8 +55,10 @@ const byPreference = (a: Candidate, b: Candidate): number =>
 export function place(candidates: readonly Candidate[], wish: Wish): Placement {
   const refused = new Map<string, string>();
   let best: Candidate | undefined;
+  const isPreferred = ({ name }: Candidate): boolean => wish.preferred?.includes(name) === true;
+  const hasPreferred = candidates.some((candidate) => isPreferred(candidate) && refusal(candidate, wish) === undefined);
   for (const candidate of candidates) {
-    const reason = refusal(candidate, wish);
+    const reason = refusal(candidate, wish) ?? (hasPreferred && !isPreferred(candidate) ? 'has no copy of the instance' : undefined);
     if (reason !== undefined) refused.set(candidate.name, reason);
     else if (best === undefined || byPreference(candidate, best) < 0) best = candidate;
   }

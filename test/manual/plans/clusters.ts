@@ -29,6 +29,22 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
       },
     ],
   },
+  'docs/high-availability.md': {
+    setup: 'systemctl start incusd; machine two three; for name in two three; do on $name "systemctl start incusd"; done',
+    steps: [
+      { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
+      { at: 'incus admin init --preseed', on: ['three'], words: { TOKEN: 'tail -n 1 $OUTPUT' }, after: THREE_VOTERS },
+      { at: 'incus config set cluster.healing_threshold', on: ['one'] },
+      { at: 'incus replication list', after: `has CURRENT <$OUTPUT; eventually 'incus replication list | has AUTOMATIC'` },
+      { at: 'incus replication failover', after: 'incus list web -f csv -c sL | has RUNNING,two' },
+      { at: STOP, before: `eventually 'incus replication list | has CURRENT'` },
+      { at: 'incus list web', on: ['two'], before: `eventually 'incus list web -f csv -c sL | has RUNNING,two'` },
+      { at: 'incus exec web', after: 'has hello <$OUTPUT' },
+      { at: 'incus replication list', after: 'has "from one, lost up to" <$OUTPUT' },
+      { at: 'systemctl start incusd', on: ['one'] },
+      { at: 'incus snapshot list', after: 'has failover- <$OUTPUT; incus list web -f csv -c sL | has RUNNING,one' },
+    ],
+  },
   // The disk is not full here: test/system/full-disk-runbook.test.ts fills one.
   'docs/full-disk.md': {
     setup: `minimal_server; form_cluster m3; incus launch debian web --target m3; incus create debian scratch --target m3

@@ -88,6 +88,11 @@ export const COMMANDS: readonly LazyCommand[] = [
   { name: 'rebuild', short: 'Rebuild instances', load: async () => (await import('./instance/rebuild.js')).rebuild },
   { name: 'remote', short: 'Manage the list of remote servers', load: async () => (await import('./remote/remote.js')).remote },
   { name: 'rename', short: 'Rename instances', load: async () => (await import('./instance/rename.js')).rename },
+  {
+    name: 'replication',
+    short: 'Manage copies of instances on other cluster members',
+    load: async () => (await import('./replication/replication.js')).replication,
+  },
   { name: 'restart', short: 'Restart instances', load: async () => (await import('./instance/state-change.js')).restart },
   {
     name: 'resume',

@@ -74,6 +74,10 @@ export const SHAPES = {
   InstancePost:
     'name:s migration:b live:b instance_only:b target:*InstancePostTarget pool:s project:s allow_inconsistent:b Config=config:{}s Devices=devices:{}{}s Profiles=profiles:[]s',
   InstancePostTarget: 'certificate:s operation:s? secrets:{}s?',
+  InstanceReplication:
+    'name:s project:s location:s members:s interval_seconds:i automatic_failover:b error:s copies:[]InstanceCopy last_failover:*Failover',
+  InstanceCopy: 'member:s status:s taken_at:*s age_seconds:*i sent_bytes:i duration_seconds:f error:s',
+  Failover: 'at:s from:s to:s copy_taken_at:s lost_seconds:i dropped_snapshots:[]s snapshot:s',
   InstancePut: 'architecture:s config:{}s devices:{}{}s ephemeral:b profiles:[]s restore:s? stateful:b description:s',
   InstanceRebuildPost: 'source:InstanceSource',
   Instance:

@@ -67,6 +67,8 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
     case 'x-backup-repositories':
       return path[2] === 'backups' || (reads && path.length <= 2) ? undefined : EVERYTHING;
+    case 'x-replication':
+      return { entitlement: reads ? 'can_view' : 'can_edit', type: 'instance', name, isList, isFiltered: isList };
     case 'x-usage':
       if (!reads) return EVERYTHING;
       // The load of a server over time shows what other tenants do.

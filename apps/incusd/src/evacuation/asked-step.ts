@@ -6,10 +6,11 @@ import type { AskedStep } from '../member/internal-calls.js';
 
 /** A name of its own: members of an older version refuse it, where they would take the instance for a stopped one. */
 const LIVE_MOVE = 'live-move';
+const REFRESH_MOVE = 'refresh-move';
 
 export const askedOf = (instance: number, step: EvacuationStep): AskedStep => ({
   instance,
-  kind: step.kind === 'move' && step.isLive === true ? LIVE_MOVE : step.kind,
+  kind: step.kind !== 'move' ? step.kind : step.isLive === true ? LIVE_MOVE : step.isRefresh === true ? REFRESH_MOVE : step.kind,
   grace_ms: step.kind === 'stop' ? step.graceMs : 0,
   to: step.kind === 'move' ? step.to : '',
 });
@@ -19,6 +20,7 @@ export function stepOf({ kind, grace_ms: graceMs, to }: AskedStep): EvacuationSt
   if (kind === 'stop') return { kind, graceMs };
   if (kind === 'move') return { kind, to };
   if (kind === LIVE_MOVE) return { kind: 'move', to, isLive: true };
+  if (kind === REFRESH_MOVE) return { kind: 'move', to, isRefresh: true };
   if (kind === 'start' || kind === 'stateful-stop') return { kind };
   throw invalid(`Unknown step ${JSON.stringify(kind)}`);
 }

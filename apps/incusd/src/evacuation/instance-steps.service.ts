@@ -48,11 +48,11 @@ export class InstanceSteps {
   private async move(
     caller: Caller | undefined,
     instance: InstanceRecord,
-    { to, isLive = false }: Extract<EvacuationStep, { kind: 'move' }>,
+    { to, isLive = false, isRefresh = false }: Extract<EvacuationStep, { kind: 'move' }>,
     signal: AbortSignal,
   ): Promise<void> {
     const target = await this.store.read((view) => findNode(view, to));
     if (target === undefined || target.state === 'pending') throw notFound('Cluster member not found');
-    await this.mover.moveAway(caller, instance, target, { isLive, signal });
+    await this.mover.moveAway(caller, instance, target, { isLive, isRefresh, signal });
   }
 }

@@ -24,6 +24,7 @@ import { PlacementScriptlet } from '../instances/placement/placement-scriptlet.j
 import { RemoteInstances } from '../instances/listing/remote-instances.service.js';
 import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
+import { withReplicas } from './replicated-wish.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -94,23 +95,27 @@ export class MovableInstances {
 
   private describe(view: View, record: InstanceRecord, isRunning: boolean): MovableInstance {
     const { expandedConfig: config } = record;
+    const { devices, limits } = withReplicas(view, record);
     return {
       id: record.id,
       project: record.project,
       name: record.name,
       location: record.location,
       policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
-      bound: boundDevice(record.expandedDevices),
+      bound: boundDevice(devices),
       isRunning,
-      canMoveLive: isRunning && record.type === 'virtual-machine' && isTrue(config['migration.stateful']),
+      canMoveLive: isRunning && record.type === 'virtual-machine' && isTrue(config['migration.stateful']) && limits.unfit === undefined,
       ranBefore: isRunning || config['volatile.last_state.power'] === 'RUNNING',
       startsByItself: wantsAutostart(record),
       graceMs: hostShutdownMs(record),
-      wish: this.facts.wish(view, record.project, {
-        devices: record.expandedDevices,
-        architectures: [record.architecture],
-        group: config[GROUP_KEY] ?? '',
-      }),
+      wish: {
+        ...this.facts.wish(view, record.project, {
+          devices: record.expandedDevices,
+          architectures: [record.architecture],
+          group: config[GROUP_KEY] ?? '',
+        }),
+        ...limits,
+      },
     };
   }
 }

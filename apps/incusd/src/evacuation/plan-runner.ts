@@ -115,7 +115,8 @@ export class PlanRunner {
     }
   }
 
-  private async carryOut(caller: Caller | undefined, id: number, step: EvacuationStep, signal: AbortSignal): Promise<void> {
+  /** Carries out one step on the member that has the instance. @throws Fault */
+  async carryOut(caller: Caller | undefined, id: number, step: EvacuationStep, signal: AbortSignal): Promise<void> {
     const instance = await this.store.read((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found');
     if (instance.nodeId === this.thisMember.id) return this.steps.carryOut(caller, id, step, signal);

@@ -9,9 +9,14 @@ import { HealingService } from './healing.service.js';
 import { LeaseRenewer } from './lease-renewer.js';
 import { SharedInstances } from './shared-instances.js';
 import { LeaseKeeper } from './lease-keeper.js';
+import { FailoverController } from './failover.controller.js';
+import { Failovers } from './failovers.js';
+import { FenceWait } from './fence-wait.js';
+import { ManualFailover } from './manual-failover.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ServerModule, StorageModule],
-  providers: [LeaseKeeper, HealingService, LeaseRenewer, SharedInstances],
+  controllers: [FailoverController],
+  providers: [Failovers, ManualFailover, FenceWait, LeaseKeeper, HealingService, LeaseRenewer, SharedInstances],
 })
 export class HealingModule {}

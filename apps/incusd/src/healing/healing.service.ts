@@ -21,6 +21,7 @@ import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';
 import { fencedByMs, healingThresholdMs, suspicionMsOf } from './terms.js';
 import { ServerConfigService } from '../server/server-config.service.js';
+import { Failovers, healable } from './failovers.js';
 
 const ROUND_MS = 500;
 /** What found no place is tried again, in milliseconds. */
@@ -28,7 +29,7 @@ const RETRY_MS = 30_000;
 
 /**
  * The leader's care for instances of members that are lost (`cluster.healing_threshold`): they run on other members, as far
- * as these see their volumes. The lost member is fenced first, and nothing is taken from it before its lease has run out by
+ * as these see their volumes or have copies. The lost member is fenced first, and nothing is taken from it before its lease has run out by
  * anybody's clock; see `nodes-leases.repository.ts`. Times count from what this leader saw itself: a new one waits anew.
  */
 @Injectable()
@@ -46,6 +47,7 @@ export class HealingService {
     @Inject(MovableInstances) private readonly instances: MovableInstances,
     @Inject(PlanRunner) private readonly runner: PlanRunner,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(Failovers) private readonly failovers: Failovers,
     @Log private readonly log: Log,
   ) {}
 
@@ -94,12 +96,16 @@ export class HealingService {
     const fencedAt = new Date().toISOString();
     const isFenced = await this.store.transaction(async (tx) => {
       const isNeeded = findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined;
-      if (isNeeded && sharedInstances(tx, node).size > 0) putFence(tx, { nodeId: node.id, token, fencedAt });
+      if (isNeeded && (sharedInstances(tx, node).size > 0 || healable(tx, node).length > 0))
+        putFence(tx, { nodeId: node.id, token, fencedAt });
       return findFence(tx, node.id)?.token === token;
     });
     if (!isFenced) return;
     this.fencedSince.set(token, performance.now());
-    this.log.warn({ member: node.name }, 'a member does not answer: its instances on shared pools will be started on other members');
+    this.log.warn(
+      { member: node.name },
+      'a member does not answer: its instances on shared pools or with copies will be started on other members',
+    );
   }
 
   private async heal(node: NodeRecord, fence: FenceRecord): Promise<void> {
@@ -121,13 +127,18 @@ export class HealingService {
     for (const { instance, reason } of stranded)
       this.log.warn({ instance: instance.name, reason }, 'instance of a lost member not restarted elsewhere');
     for (const plan of plans) await this.take(node, fence, plan);
+    const { taken, isComplete } = await this.failovers.takeAll(node, fence);
     // Also those that an earlier leader had taken and not started.
     const away = (await this.instances.from(node)).filter((instance) => instance.ranBefore && !instance.isRunning);
-    const starts = away.map((instance): InstancePlan => ({ instance, steps: [{ kind: 'start' }], reason: 'ran on the lost member' }));
+    // An instance that has failed over twice still has its first member as its origin.
+    const others = instances.filter(({ id, ranBefore }) => ranBefore && taken.has(id) && !away.some((one) => one.id === id));
+    const starts = [...away, ...others].map(
+      (instance): InstancePlan => ({ instance, steps: [{ kind: 'start' }], reason: 'ran on the lost member' }),
+    );
     const watcher = { progress: (text: string) => operation.updateMetadata({ healing_progress: text }), finished: () => undefined };
     const failed = (await this.runner.run(undefined, starts, watcher, signal)).filter(({ result }) => result === 'failed');
     if (failed.length > 0) throw new Fault('internal', `Not started: ${failed.map(({ name, reason }) => `${name}: ${reason}`).join('; ')}`);
-    if (stranded.length === 0) await this.settle(node, fence);
+    if (stranded.length === 0 && isComplete) await this.settle(node, fence);
   }
 
   private async take(node: NodeRecord, fence: FenceRecord, { instance, steps }: InstancePlan): Promise<void> {

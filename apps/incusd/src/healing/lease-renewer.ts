@@ -29,8 +29,8 @@ const RENEWED_MS = 10_000;
 const RENEWED_LOOK_MS = 20;
 
 /**
- * Renews this member's lease. When the lease expires, the member stops its instances on shared pools, so that other members
- * can start them. See `nodes-leases.repository.ts`, and `docs/decisions/0013-healing.md` for why nothing runs twice.
+ * Renews this member's lease. When the lease expires, the member stops its instances on shared pools or with copies, so that
+ * other members can start them. See `nodes-leases.repository.ts`, and `docs/decisions/0013-healing.md` for why nothing runs twice.
  */
 @Injectable()
 export class LeaseRenewer {

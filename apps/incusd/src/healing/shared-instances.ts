@@ -1,10 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
+import { unsettledReplicasOn } from '@incus/db/repositories/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
+import { endFormerGuest } from '../replication/core/former-guest.js';
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
 import { StoreOf } from '../store.port.js';
 
@@ -40,6 +42,7 @@ export class SharedInstances {
 
   /** Resolves when this member is as the database has it. @throws Fault when something may still run here that is another member's */
   async follow(): Promise<void> {
+    await this.endFailedOver();
     // A server alone has nobody to share with, and one that is joining has no database. Most others have no such pool either.
     const isNeeded =
       this.thisMember.isClustered && this.volumes.poolNames().some((pool) => ifUsable(() => this.volumes.isShared({ pool })));
@@ -48,6 +51,15 @@ export class SharedInstances {
     for (const instance of shared) {
       if (instance.nodeId !== this.thisMember.id) await this.leave(instance);
       else this.volumes.link(this.specs.volumeOf(instance));
+    }
+  }
+
+  /** Replication deals with their volumes. */
+  private async endFailedOver(): Promise<void> {
+    if (!this.thisMember.isClustered) return;
+    for (const { state, instanceId = 0, volumes } of this.store.readNow((view) => unsettledReplicasOn(view, this.thisMember.id))) {
+      const instance = this.store.readNow((view) => findInstanceById(view, instanceId));
+      if (state === 'diverged' && instance !== undefined) await endFormerGuest(this.runtime, this.specs, instance, volumes);
     }
   }
 

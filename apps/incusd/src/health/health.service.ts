@@ -5,6 +5,7 @@ import { listWarnings } from '@incus/db/repositories/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Settings } from '../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { describeAll } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { backupFacts } from './facts/backup-facts.js';
 import { Credentials } from './facts/credentials.js';
@@ -37,6 +38,7 @@ export class HealthService {
       commit,
       isFinalized: store.schemaVersion >= store.newestSchema,
       members,
+      replication: store.readNow((view) => describeAll(view, Date.now())),
       credentials: this.credentials.read(),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
       repositoryBackups: store.readNow((view) => backupFacts(view, Date.now(), thisMember.isClustered)),

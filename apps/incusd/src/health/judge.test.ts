@@ -34,7 +34,7 @@ const member = (name: string, more: Partial<Member> = {}): Member => ({
 });
 
 const cluster = (more: Partial<ClusterFacts> = {}): ClusterFacts => ({
-  ...{ nowMs: NOW, self: 'a', directory: '/var/lib/incus', faultTolerance: 1, commit: 5000, isFinalized: true },
+  ...{ nowMs: NOW, self: 'a', directory: '/var/lib/incus', faultTolerance: 1, commit: 5000, isFinalized: true, replication: [] },
   ...{ members: [member('a'), member('b'), member('c')], credentials: [], warnings: [], backups: { count: 0, newestAt: undefined } },
   repositoryBackups: { jobs: [], repositories: [], uncovered: [] },
   ...more,

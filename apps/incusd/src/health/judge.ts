@@ -4,6 +4,7 @@ import type { Check } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
 import { instances, snapshots, unapplied, warnings } from './checks/objects.js';
+import { replication } from './checks/replication.js';
 import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
@@ -19,6 +20,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   pool: pools,
   expiry,
   apply: unapplied,
+  replication,
   instance: instances,
   snapshot: snapshots,
   backup: backups,

@@ -336,6 +336,13 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     LiveConnections,
     LiveMoves,
     MoveReception,
+    InstanceDevices,
+    MoveChecks,
+    MoveCleanup,
+    MovePlanner,
+    MoveRecords,
+    MoveRestarts,
+    MoveSettlement,
   ],
 })
 export class InstancesModule {

@@ -227,7 +227,11 @@ export const INTERNAL_CALLS = {
 } as const satisfies Readonly<Record<string, InternalCall>>;
 
 /** Websockets that only members open. `moves`: see `instances/migration/move-protocol.ts`. */
-export const INTERNAL_SOCKETS = { moves: '/internal/cluster/moves', liveMoves: '/internal/cluster/moves/live' } as const;
+export const INTERNAL_SOCKETS = {
+  moves: '/internal/cluster/moves',
+  liveMoves: '/internal/cluster/moves/live',
+  replicas: '/internal/cluster/replicas',
+} as const;
 export type SocketName = keyof typeof INTERNAL_SOCKETS;
 
 type Calls = typeof INTERNAL_CALLS;

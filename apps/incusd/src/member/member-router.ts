@@ -65,6 +65,7 @@ export class MemberRouter {
     }
     const node = this.store.readNow((view) => {
       if (collection === 'instances' && name !== undefined && name !== '') return ownerOfInstance(view, caller.project, name);
+      if (collection === 'x-replication' && rest[0] === 'sync') return ownerOfInstance(view, caller.project, name ?? '');
       if (collection === 'operations' && name !== undefined && name !== '') {
         const id = nodeOfOperation(name);
         return id === undefined ? undefined : findNodeById(view, id);

@@ -41,6 +41,9 @@ const deviceOption =
 
 const cpuTopology: Uses = ({ config }) => (isCpuTopology(config['limits.cpu']) ? ['a CPU topology in limits.cpu'] : []);
 
+const refreshEvacuation: Uses = ({ config }) =>
+  config['cluster.evacuate'] === 'refresh-migrate' ? ['cluster.evacuate to refresh-migrate'] : [];
+
 const vmNesting: Uses = ({ config, type }) =>
   type === 'virtual-machine' && config['security.nesting'] ? ['security.nesting of a VM'] : [];
 
@@ -80,6 +83,8 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('snapshots.expiry.manual'), 21],
   [key('volume.snapshots.expiry.manual'), 21],
   [keysBelow('instances.vm.cpu.'), 19],
+  [keysBelow('replication.'), 21],
+  [refreshEvacuation, 21],
   [cpuTopology, 19],
   [vmNesting, 19],
   [pciePorts, 19],
@@ -101,6 +106,8 @@ export const NEWER_FEATURES = {
   // Release 0.1.0 cannot save, resume or receive a VM with the new devices and CPU models.
   vmHardware: 19,
   witness: 19,
+  // The table `replicas`, which a move with `refresh` needs as well.
+  replication: 21,
   // Their tables, and the members `user/NAME` of groups.
   browserLogins: 20,
   backupRepositories: 21,

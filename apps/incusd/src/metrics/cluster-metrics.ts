@@ -13,6 +13,8 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { gaugeText, type Sample, seriesText } from './exposition.js';
 import { memberSeries } from './member-series.js';
+import { describeAll } from '../replication/core/replication-status.js';
+import { replicationSeries } from './replication-series.js';
 import { workloadSeries } from './workload-series.js';
 import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
 
@@ -53,6 +55,7 @@ export class ClusterMetrics {
     const { newestAt } = backupsNow(this.store);
     return [
       workloadSeries(await this.workload.read()),
+      replicationSeries(this.store.readNow((view) => describeAll(view, Date.now(), this.thisMember.id))),
       gaugeText(
         'incus_credentials_expiring',
         'Trusted certificates and API tokens that are near their end or have expired.',

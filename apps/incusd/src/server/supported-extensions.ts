@@ -472,6 +472,7 @@ const LATER: readonly string[] = [
   'projects_restricted_virtual_machines_nesting',
   'authorization_scriptlet_claims',
   'metrics_cluster_members',
+  'instance_refresh_migration',
 ];
 
 /** Extensions that Incus does not have, oldest first. */
@@ -521,6 +522,8 @@ const OWN: readonly string[] = [
   'x_image_catalog',
   // `/1.0/x-backup-repositories`, `/1.0/x-backup-jobs`: backups in restic repositories.
   'x_backup_repositories',
+  // `/1.0/x-replication`, and the keys `replication.*`.
+  'x_replication',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

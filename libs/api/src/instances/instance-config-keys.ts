@@ -23,6 +23,7 @@ import {
   oneOf,
   optional,
 } from '../values/value-checks.js';
+import { replicationIntervalError, replicationMembersError } from './replication-config.js';
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 import { BACKUP_RULES } from '../values/backup-keys.js';
 
@@ -131,7 +132,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'cloud-init.network-config': any(anything, { document: 'yaml' }),
   'cloud-init.user-data': any(anything, { document: 'user-data' }),
   'cloud-init.vendor-data': any(anything, { document: 'user-data' }),
-  'cluster.evacuate': any(optional(oneOf('auto', 'migrate', 'live-migrate', 'stop', 'stateful-stop', 'force-stop'))),
+  'cluster.evacuate': any(optional(oneOf('auto', 'migrate', 'live-migrate', 'refresh-migrate', 'stop', 'stateful-stop', 'force-stop'))),
   'limits.cpu': any(optional(isCpuLimit), { isLive: true }),
   'limits.cpu.nodes': any(optional(either(isCpuSet, oneOf('0', 'balanced'))), { isLive: true }),
   'limits.disk.priority': any(optional(isPriority), { isLive: true }),
@@ -143,6 +144,8 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'security.nesting': any(optional(isBool), { isLive: true }),
   'security.protection.delete': any(optional(isBool), { isLive: true }),
   ...Object.fromEntries(Object.entries(BACKUP_RULES).map(([key, check]) => [key, any(check)])),
+  'replication.members': any(replicationMembersError, { isLive: true }),
+  'replication.interval': any(replicationIntervalError, { isLive: true }),
   'snapshots.schedule': any(optional(schedule)),
   'snapshots.schedule.stopped': any(optional(isBool)),
   'snapshots.pattern': any(anything),

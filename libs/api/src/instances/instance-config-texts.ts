@@ -12,7 +12,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'boot.autostart.priority': ['Instances with higher numbers start first.', '`0`'],
   'boot.stop.priority': ['Instances with higher numbers are stopped first.', '`0`'],
   'boot.host_shutdown_action': [
-    'What happens to the instance when the server shuts down: `stop`, `force-stop`, or for VMs `stateful-stop`.',
+    'What happens to the instance when the server shuts down: `stop`, `force-stop`, for containers `refresh-migrate`, or for VMs `stateful-stop`.',
     '`stop`',
   ],
   'boot.host_shutdown_timeout': ['Seconds that the instance has to stop when the server shuts down; then it is killed.', '`30`'],
@@ -35,6 +35,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'security.guestapi': ['Whether the instance can use the guest API at `/dev/incus`.', '`true`'],
   'security.protection.delete': ['Protects the instance from being deleted.', '`false`'],
   ...BACKUP_TEXTS,
+  'replication.members': [
+    'Cluster members that keep a copy for failover, separated by commas. `@GROUP` stands for all servers of a group.',
+  ],
+  'replication.interval': ['The age that a copy should not exceed, from `5s` to `24h`.', '`5m`'],
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily`, `@startup` and so on.', 'never'],
   'snapshots.schedule.stopped': ['Also takes scheduled snapshots while the instance is stopped.', '`false`'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],

@@ -52,7 +52,7 @@ describe('instance configuration', () => {
     ['volatile.uuid', 'x', 'Invalid UUID'],
     ['volatile.eth0.last_state.ip_addresses', 'x', 'Item "x": Not an IP address "x"'],
     ['snapshots.expiry', 'x', 'Invalid expiry expression'],
-    ['cluster.evacuate', 'x', 'Invalid value "x" (not one of [auto migrate live-migrate stop stateful-stop force-stop])'],
+    ['cluster.evacuate', 'x', 'Invalid value "x" (not one of [auto migrate live-migrate refresh-migrate stop stateful-stop force-stop])'],
     ['raw.lxc', 'x', 'Invalid raw.lxc line: x'],
     ['raw.lxc', 'lxc.log.file=x', 'Setting lxc.logfile is not allowed'],
     ['raw.lxc', '# fine\n\n lxc.net.0.type = veth', 'Only interface-specific ipv4/ipv6 lxc.net. keys are allowed'],

@@ -87,6 +87,7 @@ const instancePostFields = {
   pool: text,
   project: text,
   allow_inconsistent: flag,
+  refresh: flag,
   Config: nullableConfigMap,
   Devices: nullableDevicesMap,
   Profiles: nullableTexts,

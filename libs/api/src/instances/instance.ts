@@ -21,6 +21,8 @@ export interface InstancePost {
   pool: string;
   project: string;
   allow_inconsistent: boolean;
+  /** The instance is sent while it runs, and stops only for the last changes. Extension `instance_refresh_migration`. */
+  refresh?: boolean;
   Config: ConfigMap | null;
   Devices: DevicesMap | null;
   Profiles: string[] | null;

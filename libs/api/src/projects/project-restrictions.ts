@@ -4,6 +4,7 @@ import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import { isFalse, isFalseOrEmpty, isTrue, quote } from '../values/go-text.js';
 import type { ProjectContents } from './project-limits.js';
 import { parseRawIdmap, type RawIdmapEntry } from '../values/raw-idmap.js';
+import { REPLICATION_MEMBERS } from '../instances/replication.js';
 
 /** What a restriction says where the project does not. Those that are not here say nothing. */
 const DEFAULTS: Readonly<Record<string, string>> = {
@@ -141,6 +142,10 @@ function checkConfig(project: ProjectContents['project'], judged: Judged): void 
     const reason = forContainers ? configRefusal(project.config, key, value) : undefined;
     if (reason !== undefined) throw invalid(`Invalid value ${quote(value)} for config ${quote(key)} ${where}: ${reason}`);
   }
+  for (const entry of listed(judged.config, REPLICATION_MEMBERS)) {
+    const reason = replicationRefusal(project.config, entry);
+    if (reason !== undefined) throw invalid(`Invalid value ${quote(entry)} for config "${REPLICATION_MEMBERS}" ${where}: ${reason}`);
+  }
   if (kind === 'container') checkIsolation(project.config, judged.config, where);
   // A VM can run VMs unless it says otherwise.
   if (
@@ -149,6 +154,15 @@ function checkConfig(project: ProjectContents['project'], judged: Judged): void 
     !isFalse(judged.config['security.nesting'])
   )
     throw invalid(`Virtual machine nesting is forbidden ${where}: set "security.nesting" to "false"`);
+}
+
+/** A failover moves an instance to its copy, so naming the place of a copy is targeting. A group that the project is limited to is not. */
+function replicationRefusal(restrictions: ConfigMap, entry: string): string | undefined {
+  const groups = allowedGroups(restrictions);
+  if (entry.startsWith('@') && groups !== undefined)
+    return groups.includes(entry.slice(1)) ? undefined : "Project isn't allowed to use this cluster group";
+  if (!blocks(restrictions, 'restricted.cluster.target')) return undefined;
+  return "This project doesn't allow cluster member targeting. Name a group of restricted.cluster.groups";
 }
 
 /** A container that says nothing about it is not isolated. */

@@ -16,8 +16,19 @@ const BACKUPS = `
   CREATE INDEX backup_jobs_storage_volume_id_idx ON backup_jobs (storage_volume_id);
 `;
 
+/** `volumes` and `dropped` are JSON. A replica outlives its instance until its member has removed the files, so it has no foreign key. */
+const REPLICAS = `
+  CREATE TABLE replicas (${ID}, instance_id INTEGER, node_id INTEGER NOT NULL, key TEXT NOT NULL, serial INTEGER NOT NULL,
+    state TEXT NOT NULL, since DATETIME NOT NULL, is_origin INTEGER NOT NULL, mark TEXT NOT NULL, taken_at DATETIME, volumes TEXT NOT NULL,
+    sent_bytes INTEGER NOT NULL, duration_ms INTEGER NOT NULL, error TEXT NOT NULL, UNIQUE (instance_id, node_id), ${ref('node_id', 'nodes')});
+  CREATE INDEX replicas_node_id_idx ON replicas (node_id);
+  CREATE TABLE instances_failovers (${ID}, instance_id INTEGER NOT NULL, failed_over_at DATETIME NOT NULL, from_member TEXT NOT NULL,
+    to_member TEXT NOT NULL, taken_at DATETIME NOT NULL, lost_ms INTEGER NOT NULL, dropped TEXT NOT NULL, snapshot TEXT NOT NULL,
+    UNIQUE (instance_id), ${ref('instance_id', 'instances')});
+`;
+
 /** Part of release 0.2.0. */
 export const migration: Migration = {
   version: 21,
-  sql: BACKUPS,
+  sql: BACKUPS + REPLICAS,
 };

@@ -139,6 +139,11 @@ export async function insertInstanceSnapshot(tx: Tx, snapshot: NewInstanceSnapsh
     snapshot.instanceId,
   );
   if (owner !== undefined) requireSnapshotsAllowed(tx, owner.project, 1);
+  return insertRescuedInstanceSnapshot(tx, snapshot);
+}
+
+/** For data that a failover left behind. It is kept even in a project that blocks snapshots. @returns The new key. */
+export async function insertRescuedInstanceSnapshot(tx: Tx, snapshot: NewInstanceSnapshot): Promise<number> {
   const id = tx.nextId('instances_snapshots');
   await tx.manager.insert(instancesSnapshots, {
     id,

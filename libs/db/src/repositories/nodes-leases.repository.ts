@@ -3,8 +3,8 @@ import type { Tx, View } from '../store/store.js';
 import { refuseWitness } from './witnesses.js';
 
 /**
- * Instances on pools that members share may be started by another member when theirs is lost, and never run twice
- * meanwhile. Three rows see to that:
+ * Instances on pools that members share, and those with copies, may be started by another member when theirs is lost, and never run
+ * twice meanwhile. Three rows see to that:
  *
  * 1. A member that has a *lease* runs such instances only for so long after it last knew the state of the cluster. One
  *    without has promised nothing, and nobody takes anything from it.

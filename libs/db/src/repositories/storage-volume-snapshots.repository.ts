@@ -87,6 +87,11 @@ export async function insertVolumeSnapshot(tx: Tx, snapshot: NewStorageVolumeSna
   // The snapshot of an instance is judged by its own row.
   if (volume?.type === 'custom') requireSnapshotsAllowed(tx, volume.project, 1);
   if (volume !== undefined) requireVolumeOptions(tx, { ...volume, config: snapshot.config }, volume.config);
+  await insertRescuedVolumeSnapshot(tx, snapshot);
+}
+
+/** For data that a failover left behind. It is kept even in a project that blocks snapshots. */
+export async function insertRescuedVolumeSnapshot(tx: Tx, snapshot: NewStorageVolumeSnapshot): Promise<void> {
   const id = tx.nextId('storage_volumes');
   await tx.manager.insert(storageVolumesSnapshots, {
     id,

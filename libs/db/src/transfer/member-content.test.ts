@@ -22,7 +22,15 @@ afterAll(async () => {
 });
 
 /** Rows that say what a member or the cluster does right now, or that are objects themselves. */
-const STAYS = ['auth_groups_roles', 'backup_jobs', 'certificates_projects', 'certificates_tokens_projects', 'instances_moves', 'warnings'];
+const STAYS = [
+  'auth_groups_roles',
+  'backup_jobs',
+  'certificates_projects',
+  'certificates_tokens_projects',
+  'instances_failovers',
+  'instances_moves',
+  'warnings',
+];
 
 test('everything that belongs to an object goes with it', () => {
   const tables = slice.store.readNow((view) =>

@@ -22,6 +22,7 @@ const FLAGS = {
   'no-profiles': boolFlag('Unset all profiles on the target instance'),
   'instance-only': boolFlag('Move the instance without its snapshots'),
   mode: textFlag('Transfer mode. One of pull, push or relay.', { initial: DEFAULT_MODE }),
+  refresh: boolFlag('Transfer the instance incrementally, reducing the downtime of a running instance'),
   stateless: boolFlag('Copy a stateful instance stateless'),
   storage: textFlag('Storage pool name', { short: 's' }),
   target: textFlag('Cluster member name'),
@@ -49,6 +50,9 @@ incus move <old name> <new name> [--instance-only]
     const source = cli.config.parseRemote(sourceArgument);
     const target = args.length === 2 ? cli.config.parseRemote(targetArgument) : { remote: source.remote, name: '' };
     const sameRemote = source.remote === target.remote;
+    if (flags.refresh && !flags.stateless) throw new Error('--refresh can only be used with --stateless');
+    if (flags.refresh && (!sameRemote || flags.target === '' || flags.mode !== DEFAULT_MODE))
+      throw new Error('--refresh can only be used with --target, within one cluster');
     if (sameRemote && !elsewhere) {
       if (flags.config ?? flags.device ?? flags.profile ?? flags['no-profiles'])
         throw new Error("Can't override configuration or profiles in local rename");
@@ -81,12 +85,14 @@ async function moveOnServer(cli: Cli, name: string, newName: string, remote: str
   if (name === '') throw new Error('You must specify a source instance name');
   const server = await cli.server(remote);
   if (flags.target !== '' && !(await server.isClustered())) throw new Error('--target can only be used with clusters');
+  if (flags.refresh) await server.requireExtension('instance_refresh_migration');
   const client = flags.target === '' ? server : server.useTarget(flags.target);
   const body = {
     name: newName || name,
     migration: true,
     live: !flags.stateless,
     instance_only: flags['instance-only'],
+    ...(flags.refresh ? { refresh: true } : {}),
     pool: flags.storage,
     project: flags['target-project'],
     ...(flags.profile === undefined && !flags['no-profiles'] ? {} : { Profiles: flags.profile ?? [] }),

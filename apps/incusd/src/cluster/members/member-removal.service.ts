@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
@@ -18,6 +19,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { removalNotices } from './settings-notices.js';
 import { heirsOf } from '../log/voter-choice.js';
 import { voterDomainOf } from '../log/witness-roles.js';
+import { inheritCopies } from './inherited-copies.js';
 
 /** Deadline for all membership changes of one removal. */
 const MEMBERSHIP_MS = 15_000;
@@ -58,15 +60,17 @@ export class MemberRemoval {
     if (!force) await this.requireThere(node);
     if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
     const leftAt = new Date().toISOString();
-    const settings = await this.store.transaction(async (tx) => {
+    const key = randomBytes(8).toString('hex');
+    const { settings, inherited } = await this.store.transaction(async (tx) => {
+      const inherited = await inheritCopies(tx, node, { at: leftAt, key });
       const before = settingsOfMember(tx, node);
       if (node.identity !== undefined) rememberFormerNode(tx, { ...node.identity, name, reason: 'removed', leftAt });
       deleteNode(tx, node.id);
       tx.emit(lifecycleEvent(caller, { action: 'cluster-member-removed', path: ['cluster', 'members', name] }));
-      return before;
+      return { settings: before, inherited };
     });
     if (!force) await this.dismiss(caller, node);
-    const notices = force ? removalNotices(settings) : [];
+    const notices = force ? [...inherited, ...removalNotices(settings)] : [];
     if (notices.length > 0) this.log.warn({ member: name, notices }, 'settings were removed together with a member');
     return notices;
   }

@@ -1,4 +1,5 @@
 /** Everything that a health report is computed from. Times are in milliseconds since 1970, by the clock of the member that asks. */
+import type { InstanceReplication } from '@incus/api/instances/replication.js';
 import type { NodeState } from '@incus/db/repositories/nodes.repository.js';
 import type { WarningRecord } from '@incus/db/repositories/warnings.repository.js';
 import type { MemberFacts } from '../../member/member-facts.js';
@@ -56,6 +57,7 @@ export interface ClusterFacts {
   /** False while the database has the schema of an older release than the one that this member runs. */
   readonly isFinalized: boolean;
   readonly members: readonly Member[];
+  readonly replication: readonly InstanceReplication[];
   readonly credentials: readonly Credential[];
   /** Those that are neither acknowledged nor resolved. */
   readonly warnings: readonly WarningRecord[];

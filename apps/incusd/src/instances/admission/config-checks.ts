@@ -15,6 +15,7 @@ import { canCheckRawConfig } from '@incus/drivers/instance/capabilities/raw-conf
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { requireReplicationKnown } from '@incus/db/repositories/admission/replication-rules.js';
 import type { Store } from '@incus/db/store/store.js';
 import { namedAcls } from '../../networks/rules/named-acls.js';
 import { Settings } from '../../config/settings.js';
@@ -92,6 +93,7 @@ export class ConfigChecks {
     validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
     refuseUnsupported(changedValues(parts.config, stored));
     requireUsableMemory('', parts.config, stored);
+    this.store.readNow((view) => requireReplicationKnown(view, stored, parts.config));
     validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
     const request = { project, instance: undefined, devices: parts.devices, existing, held, isArriving: false };
     this.store.readNow((view) => validateByType(view, request));
@@ -106,6 +108,7 @@ export class ConfigChecks {
   /** Like {@link instance}, but the error begins with "Invalid config" or "Invalid devices", as in Incus for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
     withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
+    this.store.readNow((view) => requireReplicationKnown(view, known.config, given.own.config));
     withErrorPrefix('Invalid devices', () => this.devices(type, given, project, known));
   }
 

@@ -7,7 +7,7 @@ import { port } from '../../port.js';
 export interface InstanceMover {
   /**
    * Moves an instance of this member and its snapshots to a different member. It must be stopped, unless `isLive` asks for a live
-   * migration. On success, the row names the target and nothing is left here. On failure, the instance is unchanged. On shared storage,
+   * migration, or `isRefresh` for a short stop. On success, the row names the target and nothing is left here. On failure, the instance is unchanged. On shared storage,
    * only the row changes.
    *
    * @throws Fault `invalid` when it runs, `unavailable` when the target cannot be reached
@@ -16,7 +16,7 @@ export interface InstanceMover {
     caller: Caller | undefined,
     instance: InstanceRecord,
     target: NodeRecord,
-    how: { readonly isLive: boolean; readonly signal: AbortSignal },
+    how: { readonly isLive: boolean; readonly isRefresh?: boolean; readonly signal: AbortSignal },
   ): Promise<void>;
 }
 export const InstanceMover = port('InstanceMover');

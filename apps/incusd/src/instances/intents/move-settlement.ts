@@ -3,6 +3,7 @@ import { messageOf } from '@incus/base/fault.js';
 import type { LocalStore, NotedIntent, VolumeIntentKind } from '@incus/db/local/local-store.js';
 import { callOffMove, isVolumeOf } from '@incus/db/repositories/instance-moves.repository.js';
 import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { isLeftToReplication } from '@incus/db/repositories/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { canMoveLive } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -123,17 +124,18 @@ export class MoveSettlement {
       this.local.clearVolumeIntent(volume, { kind });
       return kind === 'departure';
     }
-    const { belongsHere, isElsewhere, isHere } = await this.store.transaction(async (tx) => {
+    const { belongsHere, isElsewhere, isHere, isLeft } = await this.store.transaction(async (tx) => {
       callOffMove(tx, token);
       const instance = findInstance(tx, volume.project, volume.name);
       const isHere = instance?.nodeId === this.thisMember.id;
       const belongsHere = isVolumeOf(tx, this.thisMember.id, volume);
-      return { belongsHere, isHere, isElsewhere: instance !== undefined && !isHere && isVolumeOf(tx, instance.nodeId, volume) };
+      const isLeft = isLeftToReplication(tx, this.thisMember.id, volume);
+      return { belongsHere, isHere, isLeft, isElsewhere: instance !== undefined && !isHere && isVolumeOf(tx, instance.nodeId, volume) };
     });
     await this.settleVm(volume, isHere);
     if (belongsHere) this.volumes.link(volume);
     else if (isElsewhere && this.volumes.isShared(volume)) await this.volumes.release(volume);
-    else await this.volumes.remove(volume);
+    else if (!isLeft) await this.volumes.remove(volume);
     if (kind === 'departure' && !isHere) await this.backups.removeAll(instancePlace(volume.key));
     this.local.clearVolumeIntent(volume, { kind });
     return belongsHere;

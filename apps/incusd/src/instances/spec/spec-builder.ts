@@ -1,9 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { replicasOf } from '@incus/db/repositories/replicas.repository.js';
+import type { Store } from '@incus/db/store/store.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
 import { Settings } from '../../config/settings.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { StoreOf } from '../../store.port.js';
 import { refuseUnsupportedRun } from '../admission/config-checks.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { hasGuestApi } from '../core/security-keys.js';
@@ -19,6 +22,7 @@ export class SpecBuilder {
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
     @Settings private readonly settings: Settings,
+    @StoreOf private readonly store: Store,
   ) {}
 
   volumeOf(instance: Pick<InstanceRecord, 'project' | 'name' | 'type' | 'expandedDevices'>): InstanceVolume {
@@ -30,6 +34,11 @@ export class SpecBuilder {
     return this.volumes.isShared(rootVolumeOf(instance));
   }
 
+  /** Whether other members could start it: from shared storage, or from a copy. */
+  isLeased(instance: InstanceRecord): boolean {
+    return this.isShared(instance) || this.store.readNow((view) => replicasOf(view, instance.id)).length > 0;
+  }
+
   /**
    * The spec for a start or a live update, with all pools, networks and host paths resolved and checked.
    *
@@ -39,7 +48,7 @@ export class SpecBuilder {
   async complete(instance: InstanceRecord, leaseEpoch = ''): Promise<InstanceSpec> {
     refuseUnsupportedRun(instance.expandedConfig);
     const spec = await this.devices.render(this.withGuestApi(this.bare(instance)), instance);
-    return { ...spec, leaseEpoch: this.isShared(instance) ? leaseEpoch : undefined };
+    return { ...spec, leaseEpoch: this.isLeased(instance) ? leaseEpoch : undefined };
   }
 
   /** A partial spec that needs no look at the host. It is enough for calls about an instance that already runs. */

@@ -16,12 +16,14 @@ import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAl
 import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
 import { refuseWitness } from '../witnesses.js';
 import { refuseNewerKeys } from './newer-keys.js';
+import { requireReplicationAllowed } from './replication-rules.js';
 
 /** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
 export function requireInstanceAllowed(view: View, { before, after }: Change<JudgedInstance>): void {
   const known = before?.project === after.project ? before : undefined;
   if (before?.nodeId !== after.nodeId) refuseWitness(view, after.nodeId, 'instances');
   if (known === undefined) requireMemberAllowed(view, after.project, after.nodeId);
+  requireReplicationAllowed(view, after.project, known?.expandedConfig, after.expandedConfig);
   requireProjectRules(view, after.project, `instance ${known === undefined ? 'creation' : 'update'}`, {
     instances: [{ before: known, after }],
   });
@@ -37,6 +39,7 @@ export function admitInstance(view: View, change: Change<JudgedInstance>): void 
 export function admitProfile(view: View, project: string, profile: Change<CountedProfile>, id?: number): void {
   const attempted = `profile ${id === undefined ? 'creation' : 'update'}`;
   const projects = new Set([project, ...(id === undefined ? [] : projectsUsing(view, id))]);
+  for (const name of projects) requireReplicationAllowed(view, name, profile.before?.config, profile.after.config);
   const isGuarded = (name: string): boolean => {
     const found = findProject(view, name);
     return found !== undefined && hasRules(found);

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { replicasOf } from '@incus/db/repositories/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
@@ -22,12 +23,12 @@ export class StartChecks {
   ) {}
 
   /**
-   * Waits for the cleanup after the previous run and, on shared storage, for this member's lease.
+   * Waits for the cleanup after the previous run and, if others could start it, for this member's lease.
    * @returns The epoch of the lease that the start runs under. @throws Fault `unavailable` during a move
    */
   async untilOwned(instance: InstanceRecord, signal: AbortSignal): Promise<string> {
     await this.machine.untilCleanedUp(instance.id);
-    if (this.specs.isShared(instance)) await this.runtime.leaseRenewed(signal);
+    if (this.specs.isLeased(instance)) await this.runtime.leaseRenewed(signal);
     if (this.local.hasVolumeIntent(instance, 'departure')) throw new Fault('unavailable', 'The instance is being moved');
     return this.runtime.leaseEpoch;
   }
@@ -36,6 +37,9 @@ export class StartChecks {
   requireStartable(instance: InstanceRecord): void {
     if (this.runtime.isRunning(instance.id)) throw new Fault('invalid', 'The instance is already running');
     this.store.readNow((view) => requireDescribable(view, instance));
+    const promoting = this.store.readNow((view) => replicasOf(view, instance.id)).find(({ state }) => state === 'promoting');
+    if (promoting !== undefined)
+      throw new Fault('unavailable', `The copy of the instance is not ready yet${promoting.error === '' ? '' : `: ${promoting.error}`}`);
   }
 
   /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes */

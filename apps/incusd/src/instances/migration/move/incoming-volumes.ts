@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findReplica } from '@incus/db/repositories/replicas.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
@@ -13,6 +14,7 @@ import { StoreOf } from '../../../store.port.js';
 import { agreeOn, type Offer } from './move-protocol.js';
 import { MoveSettlement } from '../../intents/move-settlement.js';
 import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 
 export interface ArrivalPlan {
   readonly instance: InstanceRecord;
@@ -29,12 +31,16 @@ export class IncomingVolumes {
     @Inject(IdMaps) private readonly idMaps: IdMaps,
     @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
   /** @throws Fault when this member cannot accept the offer */
   async plan(offer: Offer): Promise<ArrivalPlan> {
     const instance = this.store.readNow((view) => findInstanceById(view, offer.instance));
     if (instance === undefined) throw new Fault('not-found', 'Instance not found');
+    const replica = this.store.readNow((view) => findReplica(view, instance.id, this.thisMember.id));
+    if (replica !== undefined && replica.state !== 'copy')
+      throw conflict('The target still has the volumes from when the instance was there. See "incus replication list", and try again');
     const type = agreeOn(offer.types, this.transfers.types({ pool: offer.pool, type: instance.type }));
     const { pool, project, name } = offer;
     const from = this.specs.volumeOf(instance);

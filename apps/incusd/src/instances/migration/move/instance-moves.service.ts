@@ -11,6 +11,14 @@ import type { MoveOptions } from './move-planner.js';
 import { MoveRestarts } from './move-restarts.js';
 import { TargetStart } from './target-start.js';
 
+/** The instance before a move that has succeeded. */
+export interface Moved {
+  readonly instance: InstanceRecord;
+  readonly wasRunning: boolean;
+}
+
+type MoveThroughCopy = (caller: Caller | undefined, id: number, target: NodeRecord, options: MoveOptions) => Promise<Moved | undefined>;
+
 /**
  * Moves instances to another member, pool or project. Called on the member that has the instance.
  *
@@ -19,6 +27,9 @@ import { TargetStart } from './target-start.js';
  */
 @Injectable()
 export class InstanceMoves implements InstanceMover {
+  /** Set by replication. It returns undefined for a move that it leaves to this class. */
+  throughCopy: MoveThroughCopy = () => Promise.resolve(undefined);
+
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(MoveChecks) private readonly checks: MoveChecks,
@@ -31,9 +42,13 @@ export class InstanceMoves implements InstanceMover {
     caller: Caller | undefined,
     instance: InstanceRecord,
     target: NodeRecord,
-    { isLive, signal }: Parameters<InstanceMover['moveAway']>[3],
+    { isLive, isRefresh = false, signal }: Parameters<InstanceMover['moveAway']>[3],
   ): Promise<void> {
-    return this.move(caller, instance, target.name, { signal, whileRunning: isLive ? 'live' : 'refuse' });
+    return this.move(caller, instance, target.name, {
+      signal,
+      isRefresh,
+      whileRunning: isLive ? 'live' : isRefresh ? 'restart' : 'refuse',
+    });
   }
 
   /**
@@ -43,6 +58,9 @@ export class InstanceMoves implements InstanceMover {
   async move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id'>, toMember: string, options: MoveOptions = {}): Promise<void> {
     const signal = options.signal ?? new AbortController().signal;
     const target = await this.checks.member(toMember);
+    const copied = await this.throughCopy(caller, given.id, target, options);
+    if (copied?.wasRunning === true) await this.targetStart.startOrTakeBack(caller, copied.instance, target, signal, { refresh: true });
+    if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkInTurn(given.id, target, options);
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';

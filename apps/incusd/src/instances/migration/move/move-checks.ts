@@ -30,6 +30,8 @@ export class MoveChecks {
 
   /** @throws Fault `invalid` for a request that needs a stopped instance */
   checkRequest(instance: InstanceRecord, post: InstancePost, target: string, newName: string): void {
+    if (post.refresh === true && post.live) throw invalid("Refresh migration can't be used with a stateful migration");
+    if (post.refresh === true && target === '') throw invalid('Refresh migration needs a different cluster member as its target');
     const isMoved = post.pool !== '' || post.project !== '' || target !== '';
     if (!isMoved || !this.runtime.isRunning(instance.id)) return;
     if (!post.live && target === '') throw invalid('Instance must be stopped to be moved statelessly');

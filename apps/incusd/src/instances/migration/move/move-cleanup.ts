@@ -23,7 +23,7 @@ export class MoveCleanup {
   ) {}
 
   /** The instance is on another member now. */
-  async afterDeparture({ instance }: PlannedMove): Promise<void> {
+  async afterDeparture({ instance }: Pick<PlannedMove, 'instance'>): Promise<void> {
     this.runtime.depart(instance.id);
     await this.forget(instance);
   }

@@ -15,6 +15,8 @@ import { SpecBuilder } from '../../spec/spec-builder.js';
 export interface MoveOptions extends Changes {
   /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
   readonly whileRunning?: 'refuse' | 'restart' | 'live';
+  /** The volumes are sent before a running instance is stopped, and then only their last changes. */
+  readonly isRefresh?: boolean;
   readonly signal?: AbortSignal;
   /** Gets the bytes that the current step has transferred. */
   readonly onProgress?: (bytes: number) => void;

@@ -4,7 +4,7 @@ import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
 import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instance-moves.repository.js';
 import { deleteInstanceSnapshot, listInstanceSnapshots, setSnapshotDevices } from '@incus/db/repositories/instance-snapshots.repository.js';
 import { updateInstance } from '@incus/db/repositories/instances.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import { withConfig } from '../../core/with-config.js';
 import type { Caller } from '../../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
@@ -24,12 +24,18 @@ export class MoveRecords {
     await this.store.transaction(async (tx) => beginMove(tx, move));
   }
 
-  /** @param changes Keys that the target has changed. */
-  async commit(caller: Caller | undefined, { instance, plan, move }: PlannedMove, changes: ConfigMap = {}): Promise<void> {
+  /** @param changes Keys that the target has changed. @param before Runs first in the same transaction. */
+  async commit(
+    caller: Caller | undefined,
+    { instance, plan, move }: PlannedMove,
+    changes: ConfigMap = {},
+    before?: (tx: Tx) => void,
+  ): Promise<void> {
     const { from, to } = plan;
     const after = withConfig(plan.after, changes);
     const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
     await this.store.transaction(async (tx) => {
+      before?.(tx);
       for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
         if (kept.has(id)) continue;
         await deleteInstanceSnapshot(tx, id);

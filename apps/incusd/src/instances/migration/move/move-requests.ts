@@ -68,7 +68,13 @@ export class MoveRequests {
       resources: resourcesOf(instance),
       run: async (operation, signal) => {
         const onProgress = progressOn(operation, newName === '' ? instance.name : newName);
-        await this.moves.move(caller, instance, node?.name ?? this.thisMember.name, { ...changes, whileRunning, signal, onProgress });
+        await this.moves.move(caller, instance, node?.name ?? this.thisMember.name, {
+          ...changes,
+          whileRunning,
+          isRefresh: post.refresh === true,
+          signal,
+          onProgress,
+        });
       },
     });
   }

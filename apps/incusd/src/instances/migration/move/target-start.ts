@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf, notFound } from '@incus/base/fault.js';
+import type { InstancePost } from '@incus/api/instances/instance.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
@@ -18,6 +19,8 @@ import { MoveRestarts } from './move-restarts.js';
 /** The target's start may include a snapshot. */
 const START_MS = 600_000;
 
+type WayBack = Pick<InstancePost, 'refresh'>;
+
 /** Starts a moved instance on its new member, and moves it back if it does not start there. */
 @Injectable()
 export class TargetStart {
@@ -31,9 +34,15 @@ export class TargetStart {
   ) {}
 
   /** @param before The instance before the move. @throws Fault if it does not start on the target */
-  async startOrTakeBack(caller: Caller | undefined, before: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<void> {
+  async startOrTakeBack(
+    caller: Caller | undefined,
+    before: InstanceRecord,
+    target: NodeRecord,
+    signal: AbortSignal,
+    wayBack: WayBack = {},
+  ): Promise<void> {
     await this.startThere(caller, before.id, target).catch(async (error: unknown) => {
-      await this.takeBack(caller, before, target, signal).catch((cause: unknown) => {
+      await this.takeBack(caller, before, target, signal, wayBack).catch((cause: unknown) => {
         throw new Fault('internal', `${messageOf(error)}. Moving it back also failed: ${messageOf(cause)}`, {}, { cause });
       });
       throw error;
@@ -49,11 +58,23 @@ export class TargetStart {
   }
 
   /** Moves the instance back, restores its configuration and starts it here. */
-  private async takeBack(caller: Caller | undefined, before: InstanceRecord, from: NodeRecord, signal: AbortSignal): Promise<void> {
+  private async takeBack(
+    caller: Caller | undefined,
+    before: InstanceRecord,
+    from: NodeRecord,
+    signal: AbortSignal,
+    wayBack: WayBack,
+  ): Promise<void> {
     const there = await this.store.read((view) => findInstanceById(view, before.id));
     if (there === undefined) throw notFound('Instance not found');
     const { pool } = this.specs.volumeOf(before);
-    const body = { name: before.name, migration: true, live: false, pool: this.specs.volumeOf(there).pool === pool ? '' : pool };
+    const body = {
+      ...wayBack,
+      name: before.name,
+      migration: true,
+      live: false,
+      pool: this.specs.volumeOf(there).pool === pool ? '' : pool,
+    };
     const path = `${pathOf(there)}&target=${encodeURIComponent(this.thisMember.name)}`;
     await this.askFor(from, { method: 'POST', path, body }, caller);
     await this.store.transaction((tx) => updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), before));

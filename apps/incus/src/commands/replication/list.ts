@@ -1,0 +1,83 @@
+import type { InstanceCopy, InstanceReplication } from '@incus/api/instances/replication.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
+import { type Column, parseColumns, rowsOf } from '../../output/columns.js';
+import { localDate } from '../../output/dates.js';
+import { byColumns } from '../../output/natural-sort.js';
+import { checkListFormat, printListing } from '../../output/render.js';
+import { binarySize } from '../../output/sizes.js';
+
+export const EXTENSION = 'x_replication';
+
+/** An instance without copies has one row. */
+interface Row {
+  readonly instance: InstanceReplication;
+  readonly copy: InstanceCopy | undefined;
+}
+
+function ageText(seconds: number | null | undefined): string {
+  if (seconds === null || seconds === undefined) return '';
+  if (seconds < 120) return `${seconds}s`;
+  return seconds < 2 * 3600 ? `${Math.round(seconds / 60)}m` : `${Math.round(seconds / 3600)}h`;
+}
+
+const failoverText = ({ last_failover: last }: InstanceReplication): string =>
+  last === null ? '' : `${localDate(last.at)} from ${last.from}, lost up to ${ageText(last.lost_seconds)}`;
+
+const DEFAULT_COLUMNS = 'nLcsaiAE';
+const COLUMNS: Readonly<Record<string, Column<Row>>> = {
+  e: { name: 'PROJECT', show: (it) => it.instance.project },
+  n: { name: 'NAME', show: (it) => it.instance.name },
+  L: { name: 'LOCATION', show: (it) => it.instance.location },
+  c: { name: 'COPY', show: (it) => it.copy?.member ?? '' },
+  s: { name: 'STATUS', show: (it) => it.copy?.status.toUpperCase() ?? '' },
+  a: { name: 'AGE', show: (it) => ageText(it.copy?.age_seconds) },
+  i: { name: 'INTERVAL', show: (it) => ageText(it.instance.interval_seconds) },
+  b: { name: 'SENT', show: (it) => (it.copy?.taken_at ? binarySize(it.copy.sent_bytes) : '') },
+  d: { name: 'DURATION', show: (it) => (it.copy?.taken_at ? `${it.copy.duration_seconds.toFixed(1)}s` : '') },
+  A: { name: 'FAILOVER', show: (it) => (it.instance.automatic_failover ? 'AUTOMATIC' : 'MANUAL') },
+  f: { name: 'LAST FAILOVER', show: (it) => failoverText(it.instance) },
+  E: { name: 'ERROR', show: (it) => it.copy?.error || it.instance.error },
+};
+
+export const list = command({
+  name: 'list',
+  aliases: ['ls'],
+  usage: '[<remote>:]',
+  short: 'List the copies of instances',
+  long: `List the copies of instances
+
+Default column layout: ${DEFAULT_COLUMNS}
+
+Columns (-c):
+  e - Project
+  n - Name
+  L - Cluster member that has the instance
+  c - Cluster member that has the copy
+  s - Status of the copy
+  a - Age of the copy
+  i - Interval
+  b - Bytes that the last update sent
+  d - Duration of the last update
+  A - Whether healing starts the copy
+  f - Last failover
+  E - Error of the last update`,
+  arity: [0, 1],
+  flags: { 'all-projects': boolFlag('List the copies in all projects'), columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
+  check: (flags) => checkListFormat(flags.format),
+  async run({ cli, args, flags, given }) {
+    const allProjects = flags['all-projects'];
+    if (cli.flags.project !== '' && allProjects) throw new Error("Can't specify --project with --all-projects");
+    const { client, name } = await cli.resource(args[0] ?? '');
+    if (name !== '') throw new Error('The only argument is a remote, which ends with a colon');
+    await client.requireExtension(EXTENSION);
+    const query = { 'all-projects': allProjects ? 'true' : undefined };
+    const { value: raw } = await client.get<InstanceReplication[]>('/1.0/x-replication', { query });
+    const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
+    const rows = raw.flatMap((instance) =>
+      (instance.copies.length === 0 ? [undefined] : instance.copies).map((copy) => ({ instance, copy })),
+    );
+    const header = columns.map((column) => column.name);
+    printListing(flags.format, { header, rows: rowsOf(columns, rows).sort(byColumns), raw, type: '[]InstanceReplication' });
+  },
+});

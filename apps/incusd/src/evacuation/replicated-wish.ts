@@ -1,0 +1,31 @@
+import { replicationEntries } from '@incus/api/instances/replication-config.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { volumeDisks } from '@incus/db/repositories/admission/volume-claims.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { planReplication, volumeObstacle } from '@incus/db/repositories/replication-plans.js';
+import type { View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { Wish } from '@incus/scheduler/placement.js';
+
+interface WithReplicas {
+  /** Those that do not follow the instance by replication. */
+  readonly devices: DevicesMap;
+  readonly limits: Pick<Wish, 'preferred' | 'unfit'>;
+}
+
+/** A replicated instance prefers the members that keep its copies. Its local custom volumes can follow it only there. */
+export function withReplicas(view: View, instance: InstanceRecord): WithReplicas {
+  const plain = { devices: instance.expandedDevices, limits: {} };
+  if (replicationEntries(instance.expandedConfig).length === 0) return plain;
+  const plan = planReplication(view, instance, isSharedPool);
+  const preferred = plan.targets.filter(({ id }) => volumeObstacle(view, plan, id) === undefined).map(({ name }) => name);
+  if (preferred.length === 0) return plain;
+  if (plan.volumes.length === 1) return { ...plain, limits: { preferred } };
+  const following = new Set(volumeDisks(instance.expandedDevices).map(([name]) => name));
+  const others = listNodes(view).filter(({ name }) => !preferred.includes(name));
+  return {
+    devices: Object.fromEntries(Object.entries(instance.expandedDevices).filter(([name]) => !following.has(name))),
+    limits: { preferred, unfit: new Map(others.map(({ name }) => [name, 'has no copy of its custom volumes'])) },
+  };
+}

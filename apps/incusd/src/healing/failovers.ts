@@ -1,0 +1,104 @@
+import { randomBytes } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { noteOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
+import { failOver, type FailoverRecord } from '@incus/db/repositories/failovers.repository.js';
+import type { FenceRecord } from '@incus/db/repositories/nodes-leases.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import {
+  completeCopies,
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+  volumeObstacle,
+} from '@incus/db/repositories/replication-plans.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { place } from '@incus/scheduler/placement.js';
+import { eventOf } from '../instances/core/instance-events.js';
+import { PlacementFacts } from '../instances/core/placement-facts.js';
+import type { Caller } from '../access/caller.js';
+import { Log } from '../log.js';
+import { failoverMessage, lostSeconds } from '../replication/core/failover-message.js';
+import { planOn } from '../replication/core/own-plan.js';
+import { staysWithMember } from '../replication/core/replication-status.js';
+import { StoreOf } from '../store.port.js';
+
+/** The members whose complete copy is still wanted, newest copy first. */
+const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
+  completeCopies(plan).flatMap(({ nodeId }) => plan.targets.find(({ id }) => id === nodeId) ?? []);
+
+/** The instances of a member that healing starts from a copy. */
+export const healable = (view: View, node: NodeRecord): ReplicationPlan[] =>
+  replicatedInstances(view, node.id)
+    .filter((instance) => !staysWithMember(instance))
+    .map((instance) => planReplication(view, instance, isSharedPool))
+    .filter((plan) => holdersOf(plan).length > 0);
+
+interface Taking {
+  readonly caller?: Caller;
+  /** Undefined: the one with the newest copy. */
+  readonly member?: string | undefined;
+  /** The instance returns when its member is restored. */
+  readonly returns: boolean;
+}
+
+/** Gives the instances of a fenced member to the members that have their copies. It starts nothing. */
+@Injectable()
+export class Failovers {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PlacementFacts) private readonly facts: PlacementFacts,
+    @Log private readonly log: Log,
+  ) {}
+
+  /**
+   * The member with the newest copy that can run the instance. A member that the user has named for it need not be open to the scheduler.
+   * @throws Fault `conflict` with the reason for each member
+   */
+  choose(view: View, plan: ReplicationPlan, member?: string, candidates = this.facts.candidates(view)): NodeRecord {
+    const { project, name, expandedDevices: devices, architecture } = plan.instance;
+    const wish = this.facts.wish(view, project, { devices, architectures: [architecture], group: '' });
+    const reasons: string[] = [];
+    for (const node of holdersOf(plan).filter((one) => member === undefined || one.name === member)) {
+      const own = candidates.filter((one) => one.name === node.name).map((one) => ({ ...one, scheduler: 'all' }));
+      const reason = place(own, wish).refused.get(node.name) ?? volumeObstacle(view, plan, node.id);
+      if (reason === undefined) return node;
+      reasons.push(`${node.name}: ${reason}`);
+    }
+    if (reasons.length > 0) throw conflict(`No copy of instance ${quote(name)} can be started. ${reasons.join('; ')}`);
+    throw conflict(`Instance ${quote(name)} has no complete copy${member === undefined ? '' : ` on ${quote(member)}`}`);
+  }
+
+  /** The caller has waited until the member's lease is over. @throws Fault `conflict` when the member is back */
+  async take(fence: FenceRecord, id: number, { caller, member, returns }: Taking): Promise<FailoverRecord> {
+    const change = { at: new Date().toISOString(), key: randomBytes(8).toString('hex') };
+    const candidates = this.store.readNow((view) => this.facts.candidates(view));
+    const { instance, failover } = await this.store.transaction(async (tx) => {
+      const plan = planOn(tx, id, fence.nodeId);
+      const record = await failOver(tx, fence, { ...change, plan, toNodeId: this.choose(tx, plan, member, candidates).id });
+      if (returns) noteOrigin(tx, id, fence.nodeId);
+      const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
+      tx.emit(eventOf(caller, 'instance-failed-over', plan.instance, context));
+      return { instance: plan.instance, failover: record };
+    });
+    this.log.warn({ instance: instance.name, project: instance.project, lostSeconds: lostSeconds(failover) }, failoverMessage(failover));
+    return failover;
+  }
+
+  /** @returns The IDs of the instances that were taken, and whether these are all. */
+  async takeAll(node: NodeRecord, fence: FenceRecord): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
+    const [plans, taken] = [this.store.readNow((view) => healable(view, node)), new Set<number>()];
+    for (const { instance } of plans) {
+      try {
+        await this.take(fence, instance.id, { returns: true });
+        taken.add(instance.id);
+      } catch (error) {
+        if (error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome')) throw error;
+        this.log.warn({ instance: instance.name, reason: messageOf(error) }, 'instance of a lost member not restarted elsewhere');
+      }
+    }
+    return { taken, isComplete: taken.size === plans.length };
+  }
+}

@@ -1,0 +1,50 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type FenceRecord, findFence, findLeaseMs, putFence } from '@incus/db/repositories/nodes-leases.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { StoreOf } from '../store.port.js';
+import { fencedByMs } from './terms.js';
+
+/** @throws Fault `conflict` for a member that has promised nothing */
+export function requireLeaseMs(view: View, { id, name }: NodeRecord): number {
+  const leaseMs = findLeaseMs(view, id);
+  if (leaseMs !== undefined) return leaseMs;
+  throw conflict(
+    `Cluster member ${quote(name)} does not answer and may still run the instance: it has no lease, because cluster.healing_threshold was not set. Bring it back, or turn it off and run "incus cluster remove --force ${name}", which keeps its replicated instances`,
+  );
+}
+
+/** Fences a member on request. As in healing, the wait counts from when this member saw the fence committed. */
+@Injectable()
+export class FenceWait {
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /** Resolves when the member runs no leased instance any more. @throws Fault `conflict` when it lifts the fence */
+  async run(node: NodeRecord, signal: AbortSignal, onWait: (ms: number) => void): Promise<FenceRecord> {
+    const fresh = { nodeId: node.id, token: randomUUID(), fencedAt: new Date().toISOString() };
+    const { fence, leaseMs } = await this.store.transaction(async (tx) => {
+      const [promisedMs, found] = [requireLeaseMs(tx, node), findFence(tx, node.id)];
+      if (found === undefined) putFence(tx, fresh);
+      return { fence: found ?? fresh, leaseMs: promisedMs };
+    });
+    const lifted = new AbortController();
+    const unwatch = this.store.watch(
+      () => void (this.store.readNow((view) => findFence(view, node.id))?.token !== fence.token && lifted.abort()),
+    );
+    onWait(fencedByMs(leaseMs));
+    try {
+      await pause(fencedByMs(leaseMs), undefined, { signal: AbortSignal.any([signal, lifted.signal]) });
+      return fence;
+    } catch (error) {
+      throw lifted.signal.aborted
+        ? conflict(`Cluster member ${quote(node.name)} is back. Try again to move the instance without a loss`)
+        : error;
+    } finally {
+      unwatch();
+    }
+  }
+}

@@ -1,0 +1,65 @@
+import { Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { callOffCommits, findReplicaById, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { KeyedTurns } from '../../volumes/keyed-turns.js';
+
+/**
+ * Serializes the work on the trees of each row of this member. A turn begins with the row as it finally is: a commit that may still be
+ * under way, after an error or a crash, is called off first. Otherwise a tree could be removed and then become the copy.
+ */
+@Injectable()
+export class ReplicaTurns {
+  private readonly turns = new KeyedTurns();
+  private readonly transfers = new Map<number, AbortController>();
+  private readonly unsure = new Set<number>();
+  private settledAtStart: Promise<void> | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @returns undefined if the row is gone */
+  run<T>(id: number, work: (row: ReplicaRecord) => Promise<T>): Promise<T | undefined> {
+    return this.turns.run(`${id}`, async () => {
+      await this.settle(id);
+      const row = await this.store.read((view) => findReplicaById(view, id));
+      return row?.nodeId === this.thisMember.id ? work(row) : undefined;
+    });
+  }
+
+  /** As {@link run}, for work that depends on a different member, and so must give way when the row changes its role. */
+  transfer<T>(id: number, work: (row: ReplicaRecord, signal: AbortSignal) => Promise<T>): Promise<T | undefined> {
+    return this.run(id, (row) => {
+      const abort = new AbortController();
+      this.transfers.set(id, abort);
+      return work(row, abort.signal).finally(() => this.transfers.delete(id));
+    });
+  }
+
+  /** @param id Undefined: of all rows. */
+  interrupt(id?: number): void {
+    for (const [key, abort] of this.transfers) if (id === undefined || key === id) abort.abort(conflict('The transfer was interrupted'));
+  }
+
+  /** Changes a row inside its turn. */
+  async commit(id: number, work: (tx: Tx) => void | Promise<void>): Promise<void> {
+    this.unsure.add(id);
+    await this.store.transaction(async (tx) => work(tx));
+    this.unsure.delete(id);
+  }
+
+  private async settle(id: number): Promise<void> {
+    const callOff = (one?: number): Promise<void> => this.store.transaction(async (tx) => callOffCommits(tx, this.thisMember.id, one));
+    this.settledAtStart ??= callOff().catch((error: unknown) => {
+      this.settledAtStart = undefined;
+      throw error;
+    });
+    await this.settledAtStart;
+    if (this.unsure.has(id)) await callOff(id);
+    this.unsure.delete(id);
+  }
+}

@@ -1,0 +1,71 @@
+import { type CopyStatus, type InstanceCopy, type InstanceReplication, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
+import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
+import { findFailover } from '@incus/db/repositories/failovers.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findLeaseMs } from '@incus/db/repositories/nodes-leases.repository.js';
+import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { completeCopies, planReplication, replicatedInstances, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import type { View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { lostSeconds } from './failover-message.js';
+
+/** One update may fail or be slow. */
+const overdueAfterMs = (intervalMs: number): number => 2 * intervalMs + 60_000;
+
+/** With these values of `cluster.evacuate`, an instance leaves its member only on request. */
+export const staysWithMember = ({ expandedConfig }: InstanceRecord): boolean => /stop$/.test(expandedConfig['cluster.evacuate'] ?? '');
+
+/** @param nodeId Undefined: the replicated instances of all members. */
+export const describeAll = (view: View, nowMs: number, nodeId?: number): InstanceReplication[] =>
+  replicatedInstances(view, nodeId)
+    .map((instance) => describeReplication(view, instance, nowMs))
+    .filter(({ members, copies }) => members !== '' || copies.length > 0);
+
+export function describeReplication(view: View, instance: InstanceRecord, nowMs: number): InstanceReplication {
+  const plan = planReplication(view, instance, isSharedPool);
+  const diverged = plan.replicas.filter(({ state }) => state === 'diverged').map(({ nodeId }) => nodeId);
+  const members = new Set([...plan.targets.map(({ id }) => id), ...diverged]);
+  const failover = findFailover(view, instance.id);
+  return {
+    name: instance.name,
+    project: instance.project,
+    location: instance.location,
+    members: instance.expandedConfig[REPLICATION_MEMBERS] ?? '',
+    interval_seconds: replicationIntervalMs(instance.expandedConfig) / 1000,
+    automatic_failover: plan.targets.length > 0 && findLeaseMs(view, instance.nodeId) !== undefined && !staysWithMember(instance),
+    error: problemOf(plan),
+    copies: [...members].map((id) => describeCopy(view, plan, id, nowMs)).sort((a, b) => (a.member < b.member ? -1 : 1)),
+    last_failover:
+      failover === undefined
+        ? null
+        : {
+            ...{ at: failover.at, from: failover.from, to: failover.to, copy_taken_at: failover.takenAt },
+            ...{ lost_seconds: lostSeconds(failover), dropped_snapshots: [...failover.dropped], snapshot: failover.snapshot },
+          },
+  };
+}
+
+function problemOf({ instance, volumes, targets, replicas, unknown }: ReplicationPlan): string {
+  const promoting = replicas.find(({ state }) => state === 'promoting')?.error;
+  if (promoting) return `The copy could not be made the instance: ${promoting}`;
+  if (unknown !== undefined) return unknown;
+  const isAlone = replicationEntries(instance.expandedConfig).length > 0 && volumes.length > 0 && targets.length === 0;
+  return isAlone ? `${REPLICATION_MEMBERS} names no other server that the project may use` : '';
+}
+
+function describeCopy(view: View, plan: ReplicationPlan, nodeId: number, nowMs: number): InstanceCopy {
+  const row = plan.replicas.find((one) => one.nodeId === nodeId);
+  const takenAt = completeCopies(plan).find((one) => one.nodeId === nodeId)?.takenAt;
+  const ageMs = takenAt === undefined ? undefined : Math.max(0, nowMs - Date.parse(takenAt));
+  const isOverdue = (ageMs ?? 0) > overdueAfterMs(replicationIntervalMs(plan.instance.expandedConfig));
+  const status: CopyStatus = row?.state === 'diverged' ? 'diverged' : ageMs === undefined ? 'pending' : isOverdue ? 'overdue' : 'current';
+  return {
+    member: findNodeById(view, nodeId)?.name ?? '',
+    status,
+    taken_at: takenAt ?? null,
+    age_seconds: ageMs === undefined ? null : Math.round(ageMs / 1000),
+    sent_bytes: row?.sentBytes ?? 0,
+    duration_seconds: (row?.durationMs ?? 0) / 1000,
+    error: row?.error ?? '',
+  };
+}

@@ -1,0 +1,47 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { getNode } from '@incus/db/repositories/nodes.repository.js';
+import type { ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
+import { findVolumeById } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { Log } from '../../log.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import type { Greeting } from '../core/protocol.js';
+import { ReplicaLink } from '../core/replica-link.js';
+import { TreeSender } from '../core/tree-sender.js';
+import { DIVERGED, newMark, VolumeTrees } from '../core/volume-trees.js';
+
+/** Sends what this member had when it was lost to the instance's member, which keeps it as a snapshot and then ends the row's state. */
+@Injectable()
+export class RescueSender {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Must be called inside the row's turn, after the demotion. @returns false if the instance has been deleted */
+  async send(row: ReplicaRecord, signal: AbortSignal): Promise<boolean> {
+    const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
+    if (instance === undefined) return false;
+    const sent: VolumeTrees[] = [];
+    for (const volume of row.volumes) {
+      const trees = this.mounts.names.includes(volume.pool) ? new VolumeTrees(this.mounts.usable(volume.pool), row.key, volume) : undefined;
+      const isWithInstance = this.store.readNow((view) => findVolumeById(view, volume.id))?.nodeId === instance.nodeId;
+      if (trees !== undefined && isWithInstance && (await trees.find(DIVERGED)) !== undefined) sent.push(trees);
+      else
+        this.log.warn({ instance: instance.name, volume: volume.name }, 'a volume was deleted or has left its instance since the failover');
+    }
+    const owner = this.store.readNow((view) => getNode(view, instance.location));
+    const volumes = sent.map(({ volume }) => volume.id);
+    const greeting: Greeting = { instance: instance.id, sender: row.nodeId, purpose: 'rescue', mark: newMark(), volumes };
+    await ReplicaLink.use(this.peers, owner, greeting, { signal }, async (link) => {
+      for (const trees of sent) await TreeSender.sendStill(link, trees, trees.path(trees.tree(DIVERGED)));
+      await link.commit(row.since);
+    });
+    return true;
+  }
+}

@@ -1,0 +1,51 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { changeReplica, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { ReplicaSweeper } from '../core/replica-sweeper.js';
+import { ReplicaTurns } from '../core/replica-turns.js';
+import { Demotion } from './demotion.js';
+import { Promotion } from './promotion.js';
+import { RescueSender } from './rescue-sender.js';
+
+/** Does the work that the state of a row asks of this member. */
+@Injectable()
+export class RoleChanges {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(Promotion) private readonly promotion: Promotion,
+    @Inject(Demotion) private readonly demotion: Demotion,
+    @Inject(RescueSender) private readonly rescue: RescueSender,
+    @Inject(ReplicaSweeper) private readonly sweeper: ReplicaSweeper,
+  ) {}
+
+  /** Takes the instance's turn before it returns, so that a start waits for the promotion. */
+  async promote({ id, instanceId = 0 }: ReplicaRecord): Promise<void> {
+    this.turns.interrupt(id);
+    this.runtime.arrive(instanceId);
+    await this.runtime.exclusive(instanceId, 'move', () =>
+      this.turns.run(id, async (row) => void (row.state === 'promoting' && (await this.promotion.run(row)))),
+    );
+    void this.sweeper.sweepLater(id);
+  }
+
+  /** For a row whose instance has left this member, or is gone. */
+  async leave({ id }: ReplicaRecord): Promise<void> {
+    this.turns.interrupt(id);
+    await this.turns.transfer(id, async (row, signal) => {
+      if (row.state !== 'departed' && row.state !== 'diverged') return;
+      await this.demotion.run(row);
+      if (row.state === 'diverged' && (await this.rescue.send(row, signal))) return;
+      await this.turns.commit(id, (tx) => changeReplica(tx, row, { state: 'copy' }));
+    });
+    await this.turns.run(id, (row) => this.sweeper.sweep(row));
+  }
+
+  sweep({ id }: ReplicaRecord): Promise<void> {
+    return this.sweeper.sweepLater(id);
+  }
+
+  interruptAll(): void {
+    this.turns.interrupt();
+  }
+}

@@ -1,0 +1,67 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { Caller } from '../../access/caller.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { afterRestart } from '../../instances/lifecycle/failed-restart.js';
+import type { Moved } from '../../instances/migration/move/instance-moves.service.js';
+import { MoveChecks } from '../../instances/migration/move/move-checks.js';
+import type { MoveOptions, PlannedMove } from '../../instances/migration/move/move-planner.js';
+import { MoveRestarts } from '../../instances/migration/move/move-restarts.js';
+import type { Update } from '../sending/copy-updates.js';
+import { Handover } from './handover.js';
+
+/** The last update of a move, which stops the instance at its moment, and the handover that follows. */
+@Injectable()
+export class ShortStop {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
+    @Inject(Handover) private readonly handover: Handover,
+  ) {}
+
+  /** @returns Whether the instance runs. @throws Fault if it cannot move there now */
+  async check(id: number, target: NodeRecord, options: MoveOptions): Promise<boolean> {
+    await this.checks.checkInTurn(id, target, options);
+    return this.runtime.isRunning(id);
+  }
+
+  /** @throws Fault. The instance is then still here, and runs if it ran before. */
+  async run(caller: Caller | undefined, id: number, target: NodeRecord, options: MoveOptions, update: Update): Promise<Moved> {
+    const { signal = new AbortController().signal, onProgress } = options;
+    const attempt: { wasRunning: boolean; planned?: PlannedMove; failure: unknown } = {
+      wasRunning: false,
+      failure: new Fault('internal', 'The instance did not move'),
+    };
+    const fail = (error: unknown): undefined => void (attempt.failure = error);
+    const beforeMoment = (): Promise<void> =>
+      this.runtime.exclusive(id, 'move', async () => {
+        const instance = await this.checks.checkInTurn(id, target, options);
+        attempt.wasRunning = this.runtime.isRunning(id);
+        if (attempt.wasRunning) await this.restarts.stop(instance);
+        attempt.planned = await this.handover.plan(id, target, options);
+        await this.handover.open(attempt.planned);
+      });
+    const mark = await update({ signal, onProgress, beforeMoment }).catch(fail);
+    const { planned, wasRunning } = attempt;
+    if (planned === undefined && !wasRunning) throw attempt.failure;
+    let isSettled = false;
+    const finish = async (): Promise<Moved> => {
+      isSettled = true;
+      if (planned !== undefined && mark !== undefined) await this.handover.commit(caller, planned, options, mark).catch(fail);
+      if (planned !== undefined && (await this.handover.settle(planned))) {
+        if (mark === undefined) throw attempt.failure;
+        return { instance: planned.instance, wasRunning };
+      }
+      const isDown = wasRunning && !this.runtime.isRunning(id);
+      throw isDown ? await afterRestart(attempt.failure, this.restarts.startHere(caller, id, signal)) : attempt.failure;
+    };
+    try {
+      return await this.runtime.exclusive(id, 'move', finish);
+    } finally {
+      // The turn is refused after a failover, and while an NBD client is connected.
+      if (!isSettled && planned !== undefined) await this.handover.settle(planned);
+    }
+  }
+}

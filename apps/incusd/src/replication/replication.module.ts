@@ -1,0 +1,63 @@
+import { Inject, Module } from '@nestjs/common';
+import { InstancesModule } from '../instances/instances.module.js';
+import { InstanceMoves } from '../instances/migration/move/instance-moves.service.js';
+import { OperationsModule } from '../operations/operations.module.js';
+import { ReplicationController } from './replication.controller.js';
+import { ReplicaErrors } from './core/replica-errors.js';
+import { ReplicaSweeper } from './core/replica-sweeper.js';
+import { ReplicaTurns } from './core/replica-turns.js';
+import { Spares } from './core/spares.js';
+import { Demotion } from './holding/demotion.js';
+import { Promotion } from './holding/promotion.js';
+import { ReplicasReconciler } from './holding/replicas.reconciler.js';
+import { RescueSender } from './holding/rescue-sender.js';
+import { RoleChanges } from './holding/role-changes.js';
+import { CopyMoves } from './moving/copy-moves.js';
+import { Handover } from './moving/handover.js';
+import { ShortStop } from './moving/short-stop.js';
+import { CopyReception } from './receiving/copy-reception.js';
+import { ReplicaReception } from './receiving/replica-reception.js';
+import { ReplicaSessions } from './receiving/replica-sessions.js';
+import { RescueReception } from './receiving/rescue-reception.js';
+import { RescuedSnapshots } from './receiving/rescued-snapshots.js';
+import { ReplicationService } from './replication.service.js';
+import { CopySender } from './sending/copy-sender.js';
+import { CopyUpdates } from './sending/copy-updates.js';
+import { GuestMoments } from './sending/guest-moments.js';
+import { ReplicaRows } from './sending/replica-rows.js';
+import { ReplicationScheduler } from './sending/replication-scheduler.js';
+
+@Module({
+  imports: [InstancesModule, OperationsModule],
+  controllers: [ReplicationController],
+  providers: [
+    ReplicaErrors,
+    ReplicaSweeper,
+    ReplicaTurns,
+    Spares,
+    Demotion,
+    Promotion,
+    ReplicasReconciler,
+    RescueSender,
+    RoleChanges,
+    CopyMoves,
+    Handover,
+    ShortStop,
+    CopyReception,
+    ReplicaReception,
+    ReplicaSessions,
+    RescueReception,
+    RescuedSnapshots,
+    ReplicationService,
+    CopySender,
+    CopyUpdates,
+    GuestMoments,
+    ReplicaRows,
+    ReplicationScheduler,
+  ],
+})
+export class ReplicationModule {
+  constructor(@Inject(InstanceMoves) moves: InstanceMoves, @Inject(CopyMoves) copies: CopyMoves) {
+    moves.throughCopy = (...request) => copies.move(...request);
+  }
+}

@@ -1,0 +1,105 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { LocalStore } from '@incus/db/local/local-store.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { SpecBuilder } from '../../instances/spec/spec-builder.js';
+import { VolumeTurns } from '../../storage/volume-turns.js';
+import { LocalStoreOf } from '../../store.port.js';
+import { DiskMoments } from '../../volumes/disk-moments.port.js';
+import type { ReplicaLink } from '../core/replica-link.js';
+import type { VolumeUpdate } from './volume-update.js';
+
+const PAUSE_MS_MAX = 30_000;
+const TOO_LONG = `The instance was paused for ${PAUSE_MS_MAX / 1000} s, and its changed files were still not sent. Move its volumes to a zfs, btrfs or thin lvm pool`;
+
+/** Who follows the changed blocks of a disk for one member. */
+export const readerFor = (nodeId: number): string => `replica-${nodeId}`;
+
+export interface MomentOrder {
+  readonly plan: ReplicationPlan;
+  /** In the order of the plan's volumes. */
+  readonly updates: readonly VolumeUpdate[];
+  readonly link: ReplicaLink;
+  readonly mark: string;
+  /** Called at the moment. @throws Fault when the instance no longer has these volumes */
+  readonly confirm: () => void;
+}
+
+/** Sends all volumes of an instance as they are at one instant. */
+@Injectable()
+export class GuestMoments {
+  constructor(
+    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(VolumeTurns) private readonly volumeTurns: VolumeTurns,
+    @DiskMoments private readonly disks: DiskMoments,
+  ) {}
+
+  isRunning({ id }: InstanceRecord): boolean {
+    return this.runtime.isRunning(id);
+  }
+
+  /** @returns The instant. */
+  async send(order: MomentOrder): Promise<string> {
+    const { plan, updates, link, mark } = order;
+    const { instance } = plan;
+    let takenAt = '';
+    const atMoment = async (): Promise<void> => {
+      order.confirm();
+      takenAt = new Date().toISOString();
+      const all = async (): Promise<void> => {
+        for (const update of updates) await update.atMoment();
+      };
+      await (this.isRunning(instance) ? link.hurried(PAUSE_MS_MAX, TOO_LONG, all) : all());
+    };
+    const ofDisks = plan.volumes.flatMap((volume, index) =>
+      updates[index]?.trees.hasDisk === true ? [{ volume, update: updates[index] }] : [],
+    );
+    const after = async (moments: readonly DiskMoment[]): Promise<void> => {
+      for (const update of updates) await update.after(moments[ofDisks.findIndex((one) => one.update === update)]);
+    };
+    if (ofDisks.length === 0) {
+      // The wait for the instance is limited, so a change that takes the two turns in the other order cannot deadlock with this.
+      await this.inVolumeTurns(plan, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
+      await after([]);
+      return takenAt;
+    }
+    const disks = ofDisks.map(({ volume, update }) => ({
+      volume,
+      mark,
+      reader: readerFor(link.target.id),
+      since: update?.held.mark || undefined,
+    }));
+    // The disks need no pause, but the volumes of files that a VM has mounted do.
+    const hasFiles = ofDisks.length < updates.length;
+    const besideDisks = hasFiles ? () => this.inVolumeTurns(plan, () => this.frozen(order, atMoment)) : atMoment;
+    await this.disks.read({ disks, quiesce: false, signal: link.signal, atMoment: besideDisks }, after);
+    return takenAt;
+  }
+
+  /** Keeps a restore away from the custom volumes of files. */
+  private inVolumeTurns({ volumes }: ReplicationPlan, work: () => Promise<void>): Promise<void> {
+    const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
+    return ofFiles.reduce((inner, volume) => () => this.volumeTurns.run(volume, inner), work)();
+  }
+
+  /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
+  private async frozen({ plan: { instance }, updates }: MomentOrder, work: () => Promise<void>): Promise<void> {
+    const [only] = updates.length === 1 ? updates : [];
+    const isAtomic = only?.isCloned === true && (await only.trees.driver.snapshots.areAtomic(only.trees.pool));
+    if (isAtomic || !this.isRunning(instance) || this.runtime.isFrozen(instance.id)) return work();
+    const [driver, spec, volume] = [this.runtime.driver(instance.type), this.specs.known(instance), this.specs.volumeOf(instance)];
+    // After a crash, the next daemon resumes the guest.
+    this.local.noteVolumeIntent(volume, { kind: 'freeze' });
+    try {
+      await driver.freeze(spec);
+      await work();
+    } finally {
+      if (this.isRunning(instance)) await driver.unfreeze(spec);
+      this.local.clearVolumeIntent(volume, { kind: 'freeze' });
+    }
+  }
+}

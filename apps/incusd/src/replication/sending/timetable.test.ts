@@ -1,0 +1,53 @@
+import { expect, test } from '@jest/globals';
+import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { Timetable } from './timetable.js';
+
+const WALL_MS = Date.parse('2026-01-01T00:00:00Z');
+
+/** An instance on member 1 that is copied to member 2 every minute. @param ageMs Undefined: there is no copy. */
+function planOf(id: number, ageMs: number | undefined, snapshots: readonly number[] = []): ReplicationPlan {
+  const volumes = [{ id, pool: 'pool', snapshots: snapshots.map((one) => ({ id: one })) }];
+  const takenAt = ageMs === undefined ? undefined : new Date(WALL_MS - ageMs).toISOString();
+  return {
+    instance: { id, nodeId: 1, config: {}, expandedConfig: { 'replication.interval': '1m' } },
+    ...{ volumes, targets: [{ id: 2 }], replicas: [{ nodeId: 2, state: 'copy', takenAt, volumes, durationMs: 0 }] },
+  } as unknown as ReplicationPlan;
+}
+
+function timetableOf(plans: readonly ReplicationPlan[]): Timetable {
+  const timetable = new Timetable();
+  timetable.follow(plans, 0, WALL_MS);
+  return timetable;
+}
+
+test('of 500 overdue copies four are updated at once, and first copies leave room for the others', () => {
+  const timetable = timetableOf(Array.from({ length: 500 }, (_, id) => planOf(id, id < 250 ? undefined : 90_000)));
+  expect(timetable.begin(0).map(({ instanceId }) => instanceId)).toEqual([0, 1, 250, 251]);
+  expect([timetable.begin(1), timetable.nextMs]).toEqual([[], Infinity]);
+});
+
+test('an update begins early enough to end within the interval, also after a restart of the daemon', () => {
+  const timetable = timetableOf([planOf(1, 20_000)]);
+  expect(timetable.nextMs).toBe(39_500);
+  for (const job of timetable.begin(40_000)) timetable.finish(job, 'done', 40_000, 44_000);
+  expect(timetable.nextMs).toBe(93_500);
+});
+
+test('a snapshot that is taken during an update is sent right after it', () => {
+  const timetable = timetableOf([planOf(1, undefined)]);
+  const jobs = timetable.begin(0);
+  timetable.follow([planOf(1, undefined, [7])], 10, WALL_MS);
+  expect(timetable.begin(10)).toEqual([]);
+  for (const job of jobs) timetable.finish(job, 'done', 0, 20);
+  expect(timetable.begin(20)).toHaveLength(1);
+});
+
+test('failures are retried less and less often, but at least once an interval', () => {
+  const timetable = timetableOf([planOf(1, undefined)]);
+  const waits = Array.from({ length: 6 }, () => {
+    const nowMs = timetable.nextMs;
+    for (const job of timetable.begin(nowMs)) timetable.finish(job, 'failed', nowMs, nowMs);
+    return (timetable.nextMs - nowMs) / 1000;
+  });
+  expect(waits).toEqual([4, 8, 16, 32, 60, 60]);
+});

@@ -1,0 +1,34 @@
+/** The values of `replication.members` and `replication.interval`. */
+
+import type { ConfigMap } from '../values/config-map.js';
+import { quote } from '../values/go-text.js';
+import type { Check } from '../values/value-checks.js';
+import { REPLICATION_INTERVAL, REPLICATION_MEMBERS } from './replication.js';
+
+const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 };
+const INTERVAL_MS = { min: 5_000, usual: 300_000, max: 86_400_000 };
+const ENTRIES_MAX = 32;
+
+/** Names of members, and of groups with their `@`. Empty: the instance is not replicated. */
+export const replicationEntries = (config: ConfigMap): string[] =>
+  config[REPLICATION_MEMBERS] ? config[REPLICATION_MEMBERS].split(',').map((entry) => entry.trim()) : [];
+
+export const replicationIntervalMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_INTERVAL] ?? '') ?? INTERVAL_MS.usual;
+
+export const replicationMembersError: Check = (value) => {
+  const entries = replicationEntries({ [REPLICATION_MEMBERS]: value });
+  if (entries.length > ENTRIES_MAX) return `More than ${ENTRIES_MAX} entries. Use a cluster group`;
+  const bad = entries.find((entry) => !/^@?[^@\s\p{Cc}][^\s\p{Cc}]*$/u.test(entry));
+  return bad === undefined ? undefined : `Invalid entry ${quote(bad)}: expected the name of a cluster member, or @GROUP`;
+};
+
+export const replicationIntervalError: Check = (value) =>
+  value === '' || parseInterval(value) !== undefined
+    ? undefined
+    : `Invalid interval ${quote(value)}: expected a number with s, m or h, from 5s to 24h`;
+
+function parseInterval(text: string): number | undefined {
+  const [, count, unit = ''] = /^(\d{1,5})([smh])$/.exec(text) ?? [];
+  const ms = Number(count) * (UNIT_MS[unit] ?? 0);
+  return ms >= INTERVAL_MS.min && ms <= INTERVAL_MS.max ? ms : undefined;
+}

@@ -1,0 +1,30 @@
+import { expect, test } from '@jest/globals';
+import { type Mistakes, simulateFailover } from './simulate-failover.js';
+
+/** `FAILOVER_SEEDS=200` runs more. */
+const SEEDS = Number(process.env['FAILOVER_SEEDS'] ?? 4);
+
+test('a replicated instance never runs twice, through failovers, moves and all faults', async () => {
+  const total = { failovers: 0, moves: 0 };
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const { violations, counts } = await simulateFailover(seed);
+    expect({ seed, violations }).toEqual({ seed, violations: [] });
+    total.failovers += counts.failovers;
+    total.moves += counts.moves;
+  }
+  expect(total.failovers).toBeGreaterThan(0);
+  expect(total.moves).toBeGreaterThan(0);
+}, 600_000);
+
+test.each<[string, Mistakes]>([
+  ['healing does not wait for the lease', { waitMs: 0 }],
+  ['a late start ignores the epoch', { checksEpoch: false }],
+])(
+  'two running are found when %s',
+  async (_, mistakes) => {
+    const found: string[] = [];
+    for (let seed = 1; seed <= 40 && found.length === 0; seed++) found.push(...(await simulateFailover(seed, mistakes)).violations);
+    expect(found[0]).toContain('two are running');
+  },
+  600_000,
+);

@@ -1,0 +1,165 @@
+import { Fault } from '@incus/base/fault.js';
+import { failOver, handOverCopy } from '@incus/db/repositories/failovers.repository.js';
+import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instance-moves.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findFence, liftFence, putFence } from '@incus/db/repositories/nodes-leases.repository.js';
+import { changeReplica, commitCopy, findReplica, NO_COPY } from '@incus/db/repositories/replicas.repository.js';
+import { copiedPart } from '@incus/db/repositories/replication-plans.js';
+import type { Store } from '@incus/db/store/store.js';
+import { planOn } from '../../../apps/incusd/src/replication/core/own-plan.js';
+import { AT, KEY } from '../../fixtures/replicated-rows.js';
+import type { Seeded } from '../seeded.js';
+import type { StoreMember } from '../store/store-member.js';
+import type { VirtualTime } from '../store/virtual-time.js';
+
+const PLACE = { pool: 'pool', project: 'default', name: 'web' };
+
+export interface FailoverWorld {
+  readonly time: VirtualTime;
+  readonly random: Seeded;
+  readonly instanceId: number;
+  readonly leaseMs: number;
+  /** How long a member waits after it has seen a fence committed. */
+  readonly waitMs: number;
+  /** Whether a start is refused when the epoch has changed since it began. */
+  readonly checksEpoch: boolean;
+  isOver: boolean;
+  readonly counts: { starts: number; failovers: number; moves: number };
+  readonly violations: string[];
+}
+
+/** The steps that a server takes for one replicated instance, with the daemon's transactions. Any step may be delayed for long. */
+export class SimServer {
+  other: SimServer = this;
+  /** The daemon does nothing before this time. Its guest and its fence are not affected. */
+  frozenUntilMs = 0;
+  private leaseUntilMs = 0;
+  private epoch = '';
+  private hasGuest = false;
+  /** The token of a move away, as the intent in `local.db` has it. */
+  private departure: string | undefined;
+  private names = 0;
+
+  constructor(
+    private readonly world: FailoverWorld,
+    readonly member: StoreMember,
+    readonly nodeId: number,
+  ) {}
+
+  /** The fence ends the guest with the lease. */
+  get isRunning(): boolean {
+    return (this.hasGuest &&= this.world.time.nowMs < this.leaseUntilMs);
+  }
+
+  async run(): Promise<void> {
+    await Promise.all([
+      this.repeat(100, (store) => this.renew(store)),
+      this.repeat(150, (store) => (this.world.random.chance(0.1) ? this.moveAway(store) : this.start(store))),
+      this.repeat(150, (store) => this.receiveCopy(store)),
+      this.repeat(150, (store) => this.settleRole(store)),
+      this.repeat(1500, (store) => this.heal(store)),
+    ]);
+  }
+
+  private async repeat(pauseMs: number, step: (store: Store) => Promise<unknown>): Promise<void> {
+    while (!this.world.isOver) {
+      await this.pause(pauseMs);
+      const { life } = this.member;
+      if (life === undefined) continue;
+      await step(life.store).catch((error: unknown) => {
+        if (!(error instanceof Fault) && !life.hasCrashed) this.world.violations.push(`unexpected error: ${String(error)}`);
+      });
+    }
+  }
+
+  private async pause(upToMs: number): Promise<void> {
+    const { time, random } = this.world;
+    await time.sleep(random.between(1, upToMs));
+    while (time.nowMs < this.frozenUntilMs) await time.sleep(this.frozenUntilMs - time.nowMs);
+  }
+
+  private async renew(store: Store): Promise<void> {
+    const askedAtMs = this.world.time.nowMs;
+    const fence = await store.read((view) => findFence(view, this.nodeId));
+    await this.pause(5);
+    if (fence !== undefined) {
+      await store.transaction(async (tx) => liftFence(tx, this.nodeId, fence.token));
+      this.epoch = fence.token;
+      return;
+    }
+    this.hasGuest = this.isRunning;
+    this.leaseUntilMs = askedAtMs + this.world.leaseMs;
+  }
+
+  private async start(store: Store): Promise<void> {
+    const { instanceId, time, random, checksEpoch } = this.world;
+    await this.settleMove(store);
+    const { epoch } = this;
+    if (this.isRunning) return;
+    const isOurs = await store.read(
+      (view) => findInstanceById(view, instanceId)?.nodeId === this.nodeId && findReplica(view, instanceId, this.nodeId)?.state === 'copy',
+    );
+    await this.pause(random.chance(0.2) ? 8000 : 20);
+    if (!isOurs || time.nowMs >= this.leaseUntilMs || (checksEpoch && epoch !== this.epoch)) return;
+    if (this.other.isRunning) this.world.violations.push(`two are running at ${time.nowMs} ms`);
+    this.hasGuest = true;
+    this.world.counts.starts++;
+  }
+
+  /** @returns The mark of the new copy. */
+  private async receiveCopy(store: Store): Promise<string> {
+    const { instanceId } = this.world;
+    const { volumes, replicas } = await store.read((view) => planOn(view, instanceId, this.other.nodeId));
+    const [row, mark] = [replicas.find(({ nodeId }) => nodeId === this.nodeId), this.newName()];
+    await this.pause(20);
+    const copy = { mark, takenAt: AT, sentBytes: 0, durationMs: 0, volumes: volumes.map(copiedPart) };
+    if (row?.state === 'copy') await store.transaction(async (tx) => commitCopy(tx, row, this.other.nodeId, copy));
+    return mark;
+  }
+
+  private async settleRole(store: Store): Promise<void> {
+    const row = await store.read((view) => findReplica(view, this.world.instanceId, this.nodeId));
+    if (row === undefined || row.state === 'copy') return;
+    await store.transaction(async (tx) => changeReplica(tx, row, { ...(row.state === 'promoting' ? NO_COPY : {}), state: 'copy' }));
+  }
+
+  /** Suspects the other server without a reason: safety must not depend on the detection of failures. */
+  private async heal(store: Store): Promise<void> {
+    const { instanceId, time, waitMs } = this.world;
+    const fresh = { nodeId: this.other.nodeId, token: this.newName(), fencedAt: AT };
+    const fence = await store.transaction(async (tx) => {
+      if (findFence(tx, fresh.nodeId) === undefined) putFence(tx, fresh);
+      return findFence(tx, fresh.nodeId) ?? fresh;
+    });
+    await time.sleep(waitMs);
+    await store.transaction((tx) =>
+      failOver(tx, fence, { plan: planOn(tx, instanceId, fence.nodeId), toNodeId: this.nodeId, at: AT, key: KEY }),
+    );
+    this.world.counts.failovers++;
+  }
+
+  private async moveAway(store: Store): Promise<void> {
+    const { instanceId } = this.world;
+    const target = this.other.member.life?.store;
+    if (this.departure !== undefined || !this.isRunning || target === undefined) return;
+    const move = { instanceId, targetNodeId: this.other.nodeId, token: this.newName() };
+    [this.hasGuest, this.departure] = [false, move.token];
+    await store.transaction(async (tx) => beginMove(tx, move));
+    const mark = await this.other.receiveCopy(target);
+    await store.transaction(async (tx) => {
+      handOverCopy(tx, { plan: planOn(tx, instanceId, this.nodeId), toNodeId: move.targetNodeId, at: AT, key: KEY }, mark);
+      commitMove(tx, move, PLACE, PLACE);
+    });
+    this.world.counts.moves++;
+  }
+
+  private async settleMove(store: Store): Promise<void> {
+    const token = this.departure;
+    if (token !== undefined) await store.transaction(async (tx) => callOffMove(tx, token));
+    this.departure = undefined;
+  }
+
+  private newName(): string {
+    return `${this.member.id}-${++this.names}`;
+  }
+}
