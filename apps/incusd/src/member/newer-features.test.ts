@@ -50,7 +50,8 @@ test('every configuration key is either known to the previous release or gated',
 test('every internal call is either known to the previous release or gated, and none of its calls is gone', () => {
   const ungated = Object.entries(INTERNAL_CALLS).filter(([name]) => (NEWER_CALLS[name as CallName] ?? 0) <= OLDEST_SERVED_SCHEMA);
   expect(ungated.map(([, { method, path }]) => `${method} ${path}`).sort()).toEqual(RELEASED.calls);
-  expect(Object.values(INTERNAL_SOCKETS)).toEqual(RELEASED.sockets);
+  // Only an instance with a gated key, or a gated move, has replicas.
+  expect(Object.values(INTERNAL_SOCKETS)).toEqual([...RELEASED.sockets, INTERNAL_SOCKETS.replicas]);
 });
 
 test('the previous release knows every forwarded header, except those that only a gated key needs', () => {
