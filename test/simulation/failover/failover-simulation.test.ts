@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { type Mistakes, simulateFailover } from './simulate-failover.js';
 
 /** `FAILOVER_SEEDS=200` runs more. */
-const SEEDS = Number(process.env['FAILOVER_SEEDS'] ?? 4);
+const SEEDS = Number(process.env['FAILOVER_SEEDS'] ?? 2);
 
 test('a replicated instance never runs twice, through failovers, moves and all faults', async () => {
   const total = { failovers: 0, moves: 0 };

@@ -33,6 +33,7 @@ export class SimServer {
   other: SimServer = this;
   /** The daemon does nothing before this time. Its guest and its fence are not affected. */
   frozenUntilMs = 0;
+  private slowStartUntilMs = 0;
   private leaseUntilMs = 0;
   private epoch = '';
   private hasGuest = false;
@@ -51,10 +52,15 @@ export class SimServer {
     return (this.hasGuest &&= this.world.time.nowMs < this.leaseUntilMs);
   }
 
+  /** The guest ends, and the preparation of its next start takes so long. */
+  restartSlowly(forMs: number): void {
+    [this.hasGuest, this.slowStartUntilMs] = [false, this.world.time.nowMs + forMs];
+  }
+
   async run(): Promise<void> {
     await Promise.all([
       this.repeat(100, (store) => this.renew(store)),
-      this.repeat(150, (store) => (this.world.random.chance(0.1) ? this.moveAway(store) : this.start(store))),
+      this.repeat(150, (store) => (this.world.random.chance(0.03) ? this.moveAway(store) : this.start(store))),
       this.repeat(150, (store) => this.receiveCopy(store)),
       this.repeat(150, (store) => this.settleRole(store)),
       this.repeat(1500, (store) => this.heal(store)),
@@ -92,14 +98,15 @@ export class SimServer {
   }
 
   private async start(store: Store): Promise<void> {
-    const { instanceId, time, random, checksEpoch } = this.world;
+    const { instanceId, time, checksEpoch } = this.world;
     await this.settleMove(store);
     const { epoch } = this;
     if (this.isRunning) return;
     const isOurs = await store.read(
       (view) => findInstanceById(view, instanceId)?.nodeId === this.nodeId && findReplica(view, instanceId, this.nodeId)?.state === 'copy',
     );
-    await this.pause(random.chance(0.2) ? 8000 : 20);
+    if (isOurs) await time.sleep(this.slowStartUntilMs - time.nowMs);
+    await this.pause(20);
     if (!isOurs || time.nowMs >= this.leaseUntilMs || (checksEpoch && epoch !== this.epoch)) return;
     if (this.other.isRunning) this.world.violations.push(`two are running at ${time.nowMs} ms`);
     this.hasGuest = true;

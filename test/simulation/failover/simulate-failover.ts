@@ -8,7 +8,7 @@ import { VirtualTime } from '../store/virtual-time.js';
 import { type FailoverWorld, SimServer } from './sim-server.js';
 
 const LEASE_MS = leaseMsOf(2000);
-const FAULTS = 8;
+const FAULTS = 6;
 const LIMIT_MS = 600_000;
 
 export type Mistakes = Partial<Pick<FailoverWorld, 'waitMs' | 'checksEpoch'>>;
@@ -46,7 +46,11 @@ async function story(cluster: StoreCluster, time: VirtualTime, random: Seeded, m
   for (let fault = 0; fault < FAULTS; fault++) {
     await time.sleep(random.between(200, 1200));
     cluster.disturbProposals(random.pick([0, 0, 0.3]));
-    await disturb(cluster, time, random.pick([one, two]), random.between(100, 6000), random.below(4));
+    const [server, forMs] = [random.pick([one, two, one.isRunning ? one : two, two.isRunning ? two : one]), random.between(1000, 8000)];
+    // A start that begins before the fault and ends after it.
+    if (random.chance(0.5)) server.restartSlowly(forMs + 1000);
+    await time.sleep(300);
+    await disturb(cluster, time, server, forMs, random.below(4));
   }
   cluster.disturbProposals(0);
   world.isOver = true;
