@@ -27,7 +27,7 @@ export const MISSING_FEATURES = [
     area: 'Instances',
     feature: 'Single files from the [backup](backups.md) of a VM',
     instead: 'Restore the VM under another name, or pull `/root.img`',
-    messages: ['single files from the backup of a disk', 'backups of the control plane'],
+    messages: ['single files from the backup of a disk'],
   },
   {
     area: 'Instances',

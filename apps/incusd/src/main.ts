@@ -17,6 +17,7 @@ import { activateIfNeeded } from './activation.js';
 import { createApplication } from './application.js';
 import { processTerminal } from './cluster-log/recovery-commands.js';
 import { runClusterCommand } from './cluster-log/cluster-log.js';
+import { applyStagedRecovery } from './cluster-log/staged-recovery.js';
 import { type Flags, readSettings, type Settings } from './config/settings.js';
 import { AddressBook, formerHere, knownHere } from './cluster/log/address-book.js';
 import { AfterMaintenance } from './cluster/log/after-maintenance.js';
@@ -116,6 +117,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await createStateTree(settings.paths);
   if (!settings.fake) await openBroker(settings, log);
   const { paths } = settings;
+  await applyStagedRecovery(paths, log);
   const identity = await loadOrCreateCertificate({ certificate: paths.serverCertificate, key: paths.serverKey }, settings.hostName);
   const reserve = new DiskReserve(paths, log);
   reserve.prepare();

@@ -51,6 +51,29 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
       incus snapshot create web monday; echo huge | incus file push --create-dirs - web/var/log/huge.log`,
     steps: [{ at: 'incus cluster evacuate', after: 'incus list -f csv -c nL | has ^web,one$' }],
   },
+  'docs/all-servers-lost.md': {
+    setup: `minimal_server; form_cluster two three; machine first second laptop; on first 'disk sdb'; disk sdb
+      for name in two three; do incus storage create fast btrfs size=1GiB --target $name; done
+      incus storage create fast btrfs source=/dev/sdb --target one; incus storage create fast btrfs
+      echo secret | tee password.txt >$LAB/first/home/password.txt
+      incus backup repository create offsite /mnt/shared/backups --password-file password.txt
+      for name in one two three; do incus launch debian on-$name --target $name --storage fast; incus backup create offsite on-$name; done
+      on laptop "incus remote add home $(serve_client laptop)"`,
+    steps: [
+      {
+        at: 'incus backup repository create',
+        on: ['first'],
+        before: `on one 'incus stop on-one on-two on-three --force'; for name in one two three; do on $name 'signal_daemon KILL'; done; systemctl start incusd`,
+      },
+      { at: 'incus cluster add two', after: 'on second "systemctl start incusd; join_with $(tail -n 1 $OUTPUT)"' },
+      {
+        at: 'incus list',
+        after: `incus list -f csv -c nsL | xargs | has 'on-one,RUNNING,one on-three,RUNNING,one on-two,RUNNING,two'
+          incus network show incusbr0 --target two | has 'status: Created'
+          on laptop 'incus remote set-url home https://10.0.0.4:8443; incus list home: | has on-one'`,
+      },
+    ],
+  },
   'docs/cluster-recovery.md': {
     setup: `minimal_server; form_cluster two three; ${THREE_VOTERS}; machine single spare laptop
       for name in one two three; do incus launch debian on-$name --target $name; done

@@ -19,7 +19,12 @@ import { RepositoryBackupsController } from './repository-backups.controller.js'
 import { RepositoryBackupsService } from './repository-backups.service.js';
 import { BackupRestores } from './restoring/backup-restores.js';
 import { TrialRestores } from './restoring/trial-restores.js';
+import { MemberSettings } from './server/member-settings.js';
+import { RecoveryController } from './server/recovery.controller.js';
+import { RecoveryService } from './server/recovery.service.js';
+import { RecoveryStager } from './server/recovery-stager.js';
 import { ServerBackups } from './server/server-backups.js';
+import { Successor } from './server/successor.js';
 import { RepositoryPruner } from './upkeep/repository-pruner.js';
 import { RepositoryVerifier } from './upkeep/repository-verifier.js';
 import { SourceChecks } from './upkeep/source-checks.js';
@@ -28,7 +33,7 @@ import { ClockOf, systemClock } from '../clock.js';
 
 @Module({
   imports: [InstancesModule, OperationsModule],
-  controllers: [BackupJobsController, BackupRepositoriesController, RepositoryBackupsController],
+  controllers: [BackupJobsController, BackupRepositoriesController, RecoveryController, RepositoryBackupsController],
   providers: [
     BackupCatalog,
     BackupMaker,
@@ -41,6 +46,9 @@ import { ClockOf, systemClock } from '../clock.js';
     JobRunner,
     JobWarnings,
     MemberChores,
+    MemberSettings,
+    RecoveryService,
+    RecoveryStager,
     RepositoryBackupsService,
     RepositoryPruner,
     RepositoryVerifier,
@@ -49,6 +57,7 @@ import { ClockOf, systemClock } from '../clock.js';
     SourceChecks,
     SubjectDescriptions,
     SubjectHolds,
+    Successor,
     TrialRestores,
     { provide: ClockOf.token, useValue: systemClock },
   ],

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { type BackupJobState, ensureBackupJob } from '@incus/db/repositories/backup-jobs.repository.js';
+import { isRecovering } from '@incus/db/repositories/backup-recovery.repository.js';
 import { findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ClockOf } from '../clock.js';
@@ -60,6 +61,8 @@ export class BackupScheduler {
         for (const job of unseen) ensureBackupJob(tx, keyOf(job), since);
       });
     }
+    // The jobs become overdue, so a recovery that is never finished raises warnings.
+    if (this.store.readNow(isRecovering)) return;
     const initial: BackupJobState = { coveredUntil: since, runnerId: null, startedAt: null, succeededAt: null, failedAt: null, error: '' };
     for (const plan of scheduled.map((one) => ({ ...one, state: one.state ?? initial })))
       if (!this.begun.has(textOf(keyOf(plan))) && !this.claims.isTaken(plan, plan.state) && isDue(plan, nowMs)) void this.begin(plan);

@@ -45,6 +45,14 @@ export interface SupportFiles {
   readonly missing: readonly string[];
 }
 
+/** What a member has outside of the cluster's database. It holds no private key. */
+export interface OwnSettings {
+  readonly config: Readonly<ConfigMap>;
+  /** `server.ca` and `ca.crl` in base64. Empty: there is no such file. */
+  readonly authority: string;
+  readonly revocations: string;
+}
+
 /** What a profile held, or is about to hold. */
 export interface ProfileContent {
   readonly project: string;
@@ -140,6 +148,7 @@ export const INTERNAL_CALLS = {
   position: { method: 'GET', path: '/internal/cluster/position', reply: json<Position>(), isRepeatable: true },
   health: { method: 'GET', path: '/internal/cluster/health', reply: json<MemberFacts>(), isRepeatable: true },
   supportFiles: { method: 'GET', path: '/internal/cluster/support-files', reply: json<SupportFiles>(), isRepeatable: true },
+  ownSettings: { method: 'GET', path: '/internal/cluster/own-settings', reply: json<OwnSettings>(), isRepeatable: true },
   /** For `incusd cluster remove-raft-node`. */
   removeRaftNode: {
     method: 'DELETE',

@@ -123,6 +123,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   cpus: 19,
   glances: 20,
   health: 19,
+  ownSettings: 21,
   supportFiles: 19,
   usage: 20,
 };

@@ -48,6 +48,7 @@ export const WARNING_TYPES = {
   changeNotApplied: high(1030, 'A saved change is not in effect'),
   diskFull: high(1031, 'The disk of the database is full'),
   backupFailed: high(1050, 'A scheduled backup failed or is overdue'),
+  serverBackupIncomplete: low(1059, 'The backup of the server lacks current settings of a member'),
   failedOver: high(1060, 'An instance was started from a copy'),
 } as const satisfies Record<string, WarningType>;
 

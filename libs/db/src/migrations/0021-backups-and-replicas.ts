@@ -27,8 +27,11 @@ const REPLICAS = `
     UNIQUE (instance_id), ${ref('instance_id', 'instances')});
 `;
 
+/** Has rows only while lost servers are being recovered. `content` is a JSON object. */
+const RECOVERY = `CREATE TABLE backup_recovery (${ID}, kind TEXT NOT NULL, state TEXT NOT NULL, content TEXT NOT NULL);`;
+
 /** Part of release 0.2.0. */
 export const migration: Migration = {
   version: 21,
-  sql: BACKUPS + REPLICAS,
+  sql: BACKUPS + REPLICAS + RECOVERY,
 };

@@ -3,6 +3,7 @@ import { create } from './create.js';
 import { file } from './file.js';
 import { list } from './list.js';
 import { prune, remove, verify } from './maintenance.js';
+import { recover } from './recover.js';
 import { repository } from './repository.js';
 import { restore } from './restore.js';
 import { status } from './status.js';
@@ -10,5 +11,5 @@ import { status } from './status.js';
 export const backup = group({
   name: 'backup',
   short: 'Manage backups in restic repositories',
-  commands: [create, file, list, prune, remove, repository, restore, status, verify],
+  commands: [create, file, list, prune, recover, remove, repository, restore, status, verify],
 });

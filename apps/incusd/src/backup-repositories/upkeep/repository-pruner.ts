@@ -10,6 +10,7 @@ import { isGiven } from '../core/backup-rights.js';
 import { listSubjects } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { BackupMaker } from '../making/backup-maker.js';
+import { refuseDuringRecovery } from '../server/recovery-pause.js';
 
 /** A backup may still be about to build on a younger draft. */
 const DRAFT_MS = 7 * 86_400_000;
@@ -23,6 +24,7 @@ export class RepositoryPruner {
   ) {}
 
   async prune({ repository, restic, progress, signal }: WorkOrder): Promise<void> {
+    await this.store.read((view) => refuseDuringRecovery(view, 'This server cannot prune'));
     // The rules would keep a damaged backup in place of a sound one.
     if (repository.damage !== undefined)
       throw conflict(`${restic.shown} is damaged. Run "incus backup verify ${repository.name} --repair" first`);

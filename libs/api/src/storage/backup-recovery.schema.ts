@@ -1,0 +1,6 @@
+import { configMap, list, struct, text } from '../values/go-json.schema.js';
+import type { BackupRecoveryPost, RecoveryItemPut, RecoveryPlanPost } from './backup-recovery.js';
+
+export const BackupRecoveryPostSchema = struct<BackupRecoveryPost>({ repository: text, backup: text, member: text });
+export const RecoveryPlanPostSchema = struct<RecoveryPlanPost>({ moves: configMap, skipped_repositories: list(text) });
+export const RecoveryItemPutSchema = struct<RecoveryItemPut>({ state: text });
