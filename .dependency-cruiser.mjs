@@ -21,7 +21,7 @@ const may = {
 const orders = {
   'apps/console/src': 'text api ui editor charts pages shell styles',
   'apps/console/src/pages':
-    'login instances objects storage networks images profiles projects cluster access activity settings setup overview',
+    'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
     instances profiles projects server certificates identity audit cluster guest-api backup-repositories evacuation replication

@@ -219,8 +219,8 @@ withBrowser('instances in the console', () => {
     await admin.submit();
     expect(ok('config', 'get', 'db2', 'user.later')).toBe('');
 
-    await admin.click('Backups');
-    await admin.click('Create backup');
+    await admin.page.locator('.tabs').getByText('Backups').click();
+    await admin.click('Create backup file');
     await admin.submit();
     await admin.inspect('instance-backups');
     const [saved] = await Promise.all([admin.page.waitForEvent('download'), admin.choose('Actions for backup0', 'Download')]);
@@ -256,13 +256,13 @@ withBrowser('instances in the console', () => {
     expect(status('db2')).toBe('');
   });
 
-  test('a protected instance is not even stopped by a deletion', async () => {
+  test('a protected instance is refused before its name is asked for', async () => {
     ok('config', 'set', 'web', 'security.protection.delete=true');
     await admin.choose('Actions for web', 'Delete');
-    await admin.fill('Type web to confirm', 'web');
-    await expect(admin.submit()).rejects.toThrow('protected');
+    await admin.sees('web is protected');
+    expect(await admin.dialog.getByRole('textbox').count()).toBe(0);
+    await admin.click('Done');
     ok('config', 'unset', 'web', 'security.protection.delete');
-    await admin.click('Cancel');
     expect(status('web')).toBe('RUNNING');
   });
 

@@ -34,7 +34,11 @@ export function openSocket(url: string): WebSocket {
  * Lets the browser save a reply as a file, without holding it in memory.
  * @throws ApiError if the server refuses, which a download by itself would not show
  */
-export async function download(url: string, fileName: string): Promise<void> {
-  await (await client.send('GET', url)).body?.cancel();
-  Object.assign(document.createElement('a'), { href: withProof(url), download: fileName }).click();
+export async function download(url: string, fileName: string | ((headers: Headers) => string)): Promise<void> {
+  const { body, headers } = await client.send('GET', url);
+  await body?.cancel();
+  Object.assign(document.createElement('a'), {
+    href: withProof(url),
+    download: typeof fileName === 'string' ? fileName : fileName(headers),
+  }).click();
 }

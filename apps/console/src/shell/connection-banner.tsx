@@ -5,7 +5,7 @@ import { isReachable } from '../api/live.js';
 import { usePathname } from '../api/location.js';
 import { refreshQueries } from '../api/queries.js';
 import { useMembers, useSession } from '../api/session.js';
-import { isSilent } from '../pages/cluster/hosts.js';
+import { isSilent } from '../text/members.js';
 import { Link } from '../ui/link.js';
 import { Notice } from '../ui/notice.js';
 

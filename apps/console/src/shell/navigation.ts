@@ -1,5 +1,6 @@
 import {
   Activity,
+  Archive,
   Box,
   Disc3,
   FolderOpen,
@@ -38,6 +39,7 @@ export function useNavigation(): readonly (readonly [section: string, pages: rea
         { title: 'Images', to: '/images', icon: Disc3 },
         { title: 'Profiles', to: '/profiles', icon: Layers },
         { title: 'Storage', to: '/storage', icon: HardDrive },
+        { title: 'Backups', to: '/backups', icon: Archive },
         { title: 'Networks', to: '/networks', icon: Network },
         { title: 'ACLs', to: '/network-acls', icon: ShieldCheck },
       ),

@@ -2,6 +2,7 @@ import { createRootRoute, createRoute, createRouter, lazyRouteComponent } from '
 import { BASE } from '../api/location.js';
 import { routes as access } from '../pages/access/routes.js';
 import { routes as activity } from '../pages/activity/routes.js';
+import { routes as backups } from '../pages/backups/routes.js';
 import { routes as cluster } from '../pages/cluster/routes.js';
 import { routes as images } from '../pages/images/routes.js';
 import { routes as instances } from '../pages/instances/routes.js';
@@ -9,6 +10,7 @@ import { routes as networks } from '../pages/networks/routes.js';
 import { routes as overview } from '../pages/overview/routes.js';
 import { routes as profiles } from '../pages/profiles/routes.js';
 import { routes as projects } from '../pages/projects/routes.js';
+import { routes as replication } from '../pages/replication/routes.js';
 import { routes as settings } from '../pages/settings/routes.js';
 import { routes as setup } from '../pages/setup/routes.js';
 import { routes as storage } from '../pages/storage/routes.js';
@@ -16,7 +18,22 @@ import { Loading } from '../ui/notice.js';
 import { Broken, NotFound } from './failures.js';
 import { Gate } from './gate.js';
 
-const PAGES = [overview, setup, instances, cluster, storage, networks, images, profiles, projects, access, activity, settings].flat();
+const PAGES = [
+  overview,
+  setup,
+  instances,
+  cluster,
+  replication,
+  storage,
+  backups,
+  networks,
+  images,
+  profiles,
+  projects,
+  access,
+  activity,
+  settings,
+].flat();
 
 const root = createRootRoute({
   component: Gate,

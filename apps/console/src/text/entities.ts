@@ -27,6 +27,7 @@ const KINDS: readonly (readonly [pattern: string, describe: Describe])[] = [
   ['profiles/*', (name) => ['profile', name, path`/profiles/${name}`]],
   ['projects/*', (name) => ['project', name, path`/projects/${name}`]],
   ['cluster/members/*', (name) => ['member', name, path`/cluster/${name}`]],
+  ['x-backup-repositories/*', (name) => ['repository', name, path`/backups/${name}`]],
   ['x-auth/groups/*', (name) => ['group', name, path`/access/groups/${name}`]],
   ['x-auth/tokens/*', (name) => ['token', name, '/access/tokens']],
   ['certificates/*', (fingerprint) => ['certificate', fingerprint.slice(0, 12), '/access/certificates']],

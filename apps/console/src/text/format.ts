@@ -34,6 +34,15 @@ export function formatDuration(seconds: number): string {
   return countOf(Math.floor(seconds / size), name);
 }
 
+/** In two units, and rounded up, for a loss that must not be understated: `1 minute 59 seconds`. */
+export function formatSpan(seconds: number): string {
+  const index = UNITS.findIndex((unit) => seconds >= unit[1]);
+  const [large, small] = [UNITS[index]?.[1] ?? 1, (index < 0 ? undefined : UNITS[index + 1]?.[1]) ?? 1];
+  const rest = Math.ceil((seconds % large) / small) * small;
+  const whole = seconds - (seconds % large);
+  return rest === 0 || rest >= large ? formatDuration(whole + rest) : `${formatDuration(whole)} ${formatDuration(rest)}`;
+}
+
 export function formatRelative(time: string, nowMs: number): string {
   const seconds = (nowMs - Date.parse(time)) / 1000;
   if (Math.abs(seconds) < 60) return 'just now';

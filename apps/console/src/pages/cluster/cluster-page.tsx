@@ -1,13 +1,15 @@
-import { CircleFadingArrowUp, Network, Plus } from 'lucide-react';
+import { CircleFadingArrowUp, Copy, Network, Plus } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { useMay, useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
+import { readableMessage } from '../../text/members.js';
 import { Button, ButtonLink } from '../../ui/button.js';
 import { openDialog } from '../../ui/dialog.js';
 import { Menu } from '../../ui/menu.js';
 import { Loaded, Notice } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
+import { hasReplication } from '../replication/replication.js';
 import { HostOverview } from './host-overview.js';
 import { aloneOf, isWell, useMemberList } from './hosts.js';
 import { AddMember, EnableClustering, JOIN_TOKENS } from './join-dialogs.js';
@@ -46,12 +48,19 @@ function SingleServer(): ReactNode {
 function Cluster(): ReactNode {
   const members = useMemberList();
   const isAdministrator = useMay()('server', 'can_edit');
-  const actions = isAdministrator && (
+  const actions = (
     <>
-      {UPGRADE}
-      <Button tone="primary" icon={Plus} onClick={() => openDialog(<AddMember />)}>
-        Add member
-      </Button>
+      {hasReplication(useSession().server) && (
+        <ButtonLink to="/replication" icon={Copy}>
+          Replication
+        </ButtonLink>
+      )}
+      {isAdministrator && UPGRADE}
+      {isAdministrator && (
+        <Button tone="primary" icon={Plus} onClick={() => openDialog(<AddMember />)}>
+          Add member
+        </Button>
+      )}
     </>
   );
   return (
@@ -76,7 +85,7 @@ function Members({
         <Notice tone="warning">
           {unwell.map(({ server_name, message }) => (
             <p key={server_name}>
-              <strong>{server_name}:</strong> {message}
+              <strong>{server_name}:</strong> {readableMessage(message)}
             </p>
           ))}
         </Notice>

@@ -7,10 +7,11 @@ import { useApi } from '../../api/queries.js';
 import { useMay } from '../../api/session.js';
 import { UsageCharts } from '../../charts/usage-charts.js';
 import { formatBytes, formatDuration } from '../../text/format.js';
+import { isSilent } from '../../text/members.js';
 import { Problem } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
 import { Facts, Meter } from '../../ui/values.js';
-import { type Host, isSilent, locationOf, memberUrl, targetOf } from './hosts.js';
+import { type Host, locationOf, memberUrl, targetOf } from './hosts.js';
 
 /** Usage, hardware and software of a member or a single server. @param facts Shown first. */
 export function HostOverview({ host, facts }: { readonly host: Host; readonly facts?: Readonly<Record<string, ReactNode>> }): ReactNode {

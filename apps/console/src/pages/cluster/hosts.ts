@@ -27,8 +27,6 @@ export const targetOf = ({ isAlone, server_name }: Host): string | undefined => 
 /** In its own database, and as the location of its instances, a single server is called `none`. */
 export const locationOf = (host: Host): string => targetOf(host) ?? 'none';
 
-/** A silent member stays `Online` until `cluster.offline_threshold`. Only its message says so. */
-export const isSilent = ({ status, message }: Host): boolean => status === 'Offline' || message.startsWith('No heartbeat');
 export const isWell = ({ status, message }: Host): boolean => status === 'Online' && ['', 'Fully operational'].includes(message);
 
 const ROLE_NAMES: Readonly<Record<string, string>> = {

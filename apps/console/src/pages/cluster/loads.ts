@@ -4,7 +4,8 @@ import type { UsageHistory } from '@incus/api/host/usage.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
 import { useMay } from '../../api/session.js';
-import { type Host, isSilent, locationOf, memberUrl, targetOf } from './hosts.js';
+import { isSilent } from '../../text/members.js';
+import { type Host, locationOf, memberUrl, targetOf } from './hosts.js';
 
 export interface Load {
   /** Busy CPUs in the last hour at most, oldest first. */

@@ -9,12 +9,13 @@ import { request } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
 import { incus } from '../../text/commands.js';
 import { countOf } from '../../text/format.js';
+import { isSilent } from '../../text/members.js';
 import { ConfirmDialog, FormDialog, openDialog } from '../../ui/dialog.js';
 import { Checkbox } from '../../ui/fields.js';
 import type { MenuEntry } from '../../ui/menu.js';
 import { Notice } from '../../ui/notice.js';
 import { Evacuate } from './evacuate.js';
-import { type Host, isSilent, memberUrl } from './hosts.js';
+import { type Host, memberUrl } from './hosts.js';
 
 /** Evacuate or restore, whichever the state of the member allows. */
 export function maintenanceOf(host: Host): MenuEntry | undefined {

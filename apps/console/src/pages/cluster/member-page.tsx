@@ -8,6 +8,8 @@ import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
 import { useMay, useSession } from '../../api/session.js';
 import { incus } from '../../text/commands.js';
+import { isSilent } from '../../text/members.js';
+import { readableMessage } from '../../text/members.js';
 import { Button } from '../../ui/button.js';
 import { openDialog, RenameDialog } from '../../ui/dialog.js';
 import { Menu } from '../../ui/menu.js';
@@ -15,7 +17,7 @@ import { Empty, Loaded, Loading, Notice } from '../../ui/notice.js';
 import { Card, Page, Tabs } from '../../ui/page.js';
 import { ClusterPage } from './cluster-page.js';
 import { HostOverview } from './host-overview.js';
-import { hostPage, isSilent, isWell, memberUrl, rolesOf } from './hosts.js';
+import { hostPage, isWell, memberUrl, rolesOf } from './hosts.js';
 import { InstanceRows } from './instance-rows.js';
 import { maintenanceOf, removalOf, restoreOf } from './member-actions.js';
 import { HostStatus } from './members-table.js';
@@ -89,7 +91,7 @@ function Content({ member, tab }: { readonly member: ClusterMember; readonly tab
   const facts = { Roles: rolesOf(member), Groups: member.groups.join(', '), 'Failure domain': member.failure_domain };
   return (
     <>
-      {!isWell(member) && <Notice tone={member.status === 'Offline' ? 'bad' : 'warning'}>{member.message}</Notice>}
+      {!isWell(member) && <Notice tone={member.status === 'Offline' ? 'bad' : 'warning'}>{readableMessage(member.message)}</Notice>}
       <Tabs base={hostPage(member)} current={current} tabs={TABS} />
       {current === '' && <HostOverview host={member} facts={facts} />}
       {current === 'instances' && <Instances member={member.server_name} />}

@@ -3,10 +3,11 @@ import { useInstanceSummaries } from '../../api/instance-summaries.js';
 import { useMay } from '../../api/session.js';
 import { Sparkline } from '../../charts/sparkline.js';
 import { formatBytes } from '../../text/format.js';
+import { isSilent } from '../../text/members.js';
 import { Link } from '../../ui/link.js';
 import { type Column, Table } from '../../ui/table.js';
 import { Meter, None, Status } from '../../ui/values.js';
-import { type Host, hostPage, isSilent, isWell, locationOf, rolesOf } from './hosts.js';
+import { type Host, hostPage, isWell, locationOf, rolesOf } from './hosts.js';
 import type { Load, OfEach } from './loads.js';
 
 export function HostStatus({ host }: { readonly host: Host }): ReactNode {

@@ -1,10 +1,13 @@
 import type { ReactNode } from 'react';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { useApi } from '../../api/queries.js';
 import { useSession } from '../../api/session.js';
+import { incus, projectFlag } from '../../text/commands.js';
 import { countOf } from '../../text/format.js';
-import { ConfirmDialog } from '../../ui/dialog.js';
+import { CodeBlock } from '../../ui/command.js';
+import { ConfirmDialog, Dialog } from '../../ui/dialog.js';
 import { commandsFor, forEachInstance, namesOf } from './bulk.js';
-import { deleteInstance, type InstanceHead, instanceUrl, POWER, power, type PowerAction } from './power.js';
+import { deleteInstance, type InstanceHead, instanceUrl, isProtected, POWER, PROTECTION, power, type PowerAction } from './power.js';
 
 const titleOf = (verb: string, instances: readonly InstanceHead[], project: string): string =>
   `${verb} ${instances.length === 1 ? namesOf(instances, project) : countOf(instances.length, 'instance')}`;
@@ -47,6 +50,17 @@ export function ConfirmDelete({
   const only = instances.length === 1 ? instances[0] : undefined;
   const snapshots = useApi<string[]>(only && instanceUrl(only, '/snapshots'), { refresh: 'actions' }).data;
   const backups = useApi<string[]>(only && instanceUrl(only, '/backups'), { refresh: 'actions' }).data;
+  const instance = useApi<Instance>(only && instanceUrl(only)).data;
+  if (instance !== undefined && isProtected(instance))
+    return (
+      <Dialog title={`${instance.name} is protected`}>
+        <p>To delete it, first turn off {PROTECTION} in its configuration.</p>
+        <CodeBlock
+          text={incus('config', 'set', instance.name, `${PROTECTION}=false`, projectFlag(instance.project))}
+          label="Copy the command"
+        />
+      </Dialog>
+    );
   const running = instances.filter(({ status }) => status !== 'Stopped');
   const isCounted = snapshots !== undefined && backups !== undefined;
   return (

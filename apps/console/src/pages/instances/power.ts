@@ -52,10 +52,13 @@ export const POWER = {
 export const power = (instance: InstanceName, { body }: PowerAction): Promise<unknown> =>
   request('PUT', instanceUrl(instance, '/state'), body);
 
+export const PROTECTION = 'security.protection.delete';
+export const isProtected = ({ expanded_config }: Instance): boolean => isTrue(expanded_config?.[PROTECTION]);
+
 export async function deleteInstance(name: InstanceName): Promise<void> {
   const { value: instance } = await client.get<Instance>(instanceUrl(name));
   // The server would refuse only after the forced stop.
-  if (isTrue(instance.expanded_config?.['security.protection.delete'])) throw new Error('It is protected by security.protection.delete');
+  if (isProtected(instance)) throw new Error(`It is protected by ${PROTECTION}`);
   const isStopped = instance.status === 'Stopped';
   if (!isStopped) await power(instance, POWER.kill);
   // The server deletes an ephemeral instance when it stops.

@@ -5,9 +5,10 @@ import { saysNoMajority } from '@incus/api/cluster/majority.js';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
+import { isSilent } from '../../text/members.js';
 import { Link } from '../../ui/link.js';
 import { Figure, None, Status } from '../../ui/values.js';
-import { type Host, isSilent } from '../cluster/hosts.js';
+import { type Host } from '../cluster/hosts.js';
 import { isRunning } from '../instances/power.js';
 
 function Share({ part, whole, to }: { readonly part: number; readonly whole: number; readonly to: string }): ReactNode {

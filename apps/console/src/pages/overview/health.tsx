@@ -6,12 +6,13 @@ import { useApi } from '../../api/queries.js';
 import { useMay } from '../../api/session.js';
 import { entityOf } from '../../text/entities.js';
 import { countOf } from '../../text/format.js';
+import { isSilent } from '../../text/members.js';
 import { Button, ButtonLink } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
 import { ManualLink } from '../../ui/link.js';
 import { Card } from '../../ui/page.js';
 import { Badge } from '../../ui/values.js';
-import { type Host, isSilent } from '../cluster/hosts.js';
+import { type Host } from '../cluster/hosts.js';
 
 const POLL_MS = 30_000;
 const SHOWN_FIRST = 3;

@@ -4,7 +4,7 @@ import { path } from '@incus/client/calls.js';
 import { useNavigate, usePathParameters, useSearchParameter } from '../../api/location.js';
 import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
-import { useMay, useProjectUrl, useSession } from '../../api/session.js';
+import { type May, useMay, useProjectUrl, useSession } from '../../api/session.js';
 import { ObjectEditor } from '../../editor/object-editor.js';
 import { countOf, formatBytes } from '../../text/format.js';
 import { ConfirmDialog, RenameDialog } from '../../ui/dialog.js';
@@ -12,6 +12,7 @@ import { Link } from '../../ui/link.js';
 import { Loaded, Problem } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
 import { Badge, Facts, Meter, Time } from '../../ui/values.js';
+import { OwnerBackups } from '../backups/owner-backups.js';
 import { Inherited } from '../objects/inherited.js';
 import { ObjectMenu } from '../objects/object-menu.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
@@ -85,6 +86,7 @@ function Shown({ at, volume, tab }: VolumeProps & { readonly tab: string }): Rea
             isHidden: volume.content_type === 'iso',
             content: <VolumeSnapshots at={at} volume={volume} may={may} />,
           },
+          { id: 'backups', title: 'Backups', content: <Backups at={at} volume={volume} may={may} /> },
         ]}
       />
     </Page>
@@ -113,6 +115,12 @@ function Overview({ at, volume }: VolumeProps): ReactNode {
       </Card>
     </div>
   );
+}
+
+function Backups({ at, volume: { config }, may }: VolumeProps & { readonly may: May }): ReactNode {
+  const rights = { canEdit: may('storage_volume', 'can_edit'), canManageBackups: may('storage_volume', 'can_manage_backups') };
+  const setCommand = (keys: readonly string[]): string => volumeCommand('set', at, keys);
+  return <OwnerBackups owner={{ ...at, ...rights, type: 'custom', url: volumeUrl(at), config, setCommand }} />;
 }
 
 function Configuration({ at, isReadOnly }: { readonly at: VolumeName; readonly isReadOnly: boolean }): ReactNode {

@@ -6,7 +6,7 @@ import { path } from '@incus/client/calls.js';
 import { download } from '../../../api/client.js';
 import { useApi } from '../../../api/queries.js';
 import { request, useAction } from '../../../api/requests.js';
-import { incus } from '../../../text/commands.js';
+import { incus, projectFlag } from '../../../text/commands.js';
 import { formatTime } from '../../../text/format.js';
 import { Button } from '../../../ui/button.js';
 import { ConfirmDialog, FormDialog, openDialog } from '../../../ui/dialog.js';
@@ -17,10 +17,30 @@ import { Empty, Loaded, Problem } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
 import { Table } from '../../../ui/table.js';
 import { Time } from '../../../ui/values.js';
+import type { BackupOwner } from '../../backups/backup-owner.js';
+import { OwnerBackups } from '../../backups/owner-backups.js';
 import { instanceUrl } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
 
 export function BackupsTab({ instance, may }: TabProps): ReactNode {
+  const { project, name, config, expanded_config: expanded = config } = instance;
+  const owner: BackupOwner = {
+    ...{ project, name, pool: '', url: instanceUrl(instance), config: expanded },
+    type: instance.type === 'virtual-machine' ? 'virtual-machine' : 'container',
+    setCommand: (keys) => incus('config', 'set', name, keys, projectFlag(project)),
+    canEdit: may('instance', 'can_edit'),
+    canManageBackups: may('instance', 'can_manage_backups'),
+  };
+  return (
+    <>
+      <OwnerBackups owner={owner} />
+      <BackupFiles instance={instance} may={may} />
+    </>
+  );
+}
+
+/** Incus' own backups: exports that are stored on the instance's server. */
+function BackupFiles({ instance, may }: TabProps): ReactNode {
   const backups = useApi<InstanceBackup[]>(instanceUrl(instance, '/backups', { recursion: 1 }));
   const save = useAction((name: string) =>
     download(instanceUrl(instance, path`/backups/${name}/export`), `${instance.name}-${name}.tar.gz`),
@@ -31,23 +51,23 @@ export function BackupsTab({ instance, may }: TabProps): ReactNode {
       <ManualLink page="snapshots-and-backups" />
       {canManage && (
         <Button icon={Archive} isSmall onClick={() => openDialog(<CreateBackup instance={instance} />)}>
-          Create backup
+          Create backup file
         </Button>
       )}
     </>
   );
   return (
-    <Card title="Backups" actions={actions} isFlush>
+    <Card title="Backup files on the server" actions={actions} isFlush>
       <Problem error={save.error} />
       <Loaded query={backups}>
         {(rows) => (
           <Table
-            label="Backups"
+            label="Backup files"
             rows={rows.toReversed()}
             rowKey={({ name }) => name}
             empty={
-              <Empty icon={Archive} title="No backups">
-                A backup is one file that you can download, and import on any server.
+              <Empty icon={Archive} title="No backup files">
+                You can download such a file, and import it on any server.
               </Empty>
             }
             columns={[

@@ -13,9 +13,9 @@ import { Menu } from '../../../ui/menu.js';
 import { Empty, Loaded, Loading, Problem } from '../../../ui/notice.js';
 import { Card, Page, Tabs } from '../../../ui/page.js';
 import { Badge, Status } from '../../../ui/values.js';
+import { hasReplication } from '../../replication/replication.js';
 import { ConfirmDelete, ConfirmStop, needsConfirmation } from '../confirmations.js';
 import { instancePage, instanceUrl, isRunning, POWER, power, type PowerAction } from '../power.js';
-import { BackupsTab } from './backups-tab.js';
 import { FilesTab } from './files-tab.js';
 import { LogsTab } from './logs-tab.js';
 import { OverviewTab } from './overview-tab.js';
@@ -25,12 +25,14 @@ import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.
 
 const ConfigurationTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).ConfigurationTab }));
 const DevicesTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).DevicesTab }));
+const BackupsTab = lazy(async () => ({ default: (await import('./backups-tab.js')).BackupsTab }));
+const ReplicationTab = lazy(async () => ({ default: (await import('../../replication/instance-replication.js')).ReplicationTab }));
 const TerminalTab = lazy(async () => ({ default: (await import('./terminal-tab.js')).TerminalTab }));
 const ScreenTab = lazy(async () => ({ default: (await import('./screen-tab.js')).ScreenTab }));
 
 const PARENT = { title: 'Instances', to: '/instances' };
 
-const tabsOf = ({ type }: Instance, may: May) => [
+const tabsOf = ({ type }: Instance, may: May, canReplicate: boolean) => [
   { id: '', title: 'Overview', Content: OverviewTab },
   { id: 'terminal', title: 'Terminal', isHidden: !may('instance', 'can_exec') && !may('instance', 'can_access_console') },
   { id: 'screen', title: 'Screen', Content: ScreenTab, isHidden: type !== 'virtual-machine' || !may('instance', 'can_access_console') },
@@ -38,6 +40,7 @@ const tabsOf = ({ type }: Instance, may: May) => [
   { id: 'devices', title: 'Devices', Content: DevicesTab },
   { id: 'snapshots', title: 'Snapshots', Content: SnapshotsTab },
   { id: 'backups', title: 'Backups', Content: BackupsTab },
+  { id: 'replication', title: 'Replication', Content: ReplicationTab, isHidden: !canReplicate },
   { id: 'files', title: 'Files', Content: FilesTab, isHidden: !may('instance', 'can_access_files') },
   { id: 'logs', title: 'Logs', Content: LogsTab },
 ];
@@ -56,7 +59,7 @@ export function InstancePage(): ReactNode {
 }
 
 function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): ReactNode {
-  const tabs = tabsOf(instance, may);
+  const tabs = tabsOf(instance, may, hasReplication(useSession().server));
   const current = tabs.find(({ id, isHidden }) => id === tab && !isHidden);
   // A shell lives on while the user looks at other tabs.
   const [hasTerminal, setHasTerminal] = useState(false);

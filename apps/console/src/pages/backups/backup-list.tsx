@@ -1,0 +1,90 @@
+import { Archive, ArchiveRestore, Download, Trash2 } from 'lucide-react';
+import { type ReactNode, useEffect, useMemo, useRef } from 'react';
+import type { BackupJob, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { Query } from '@incus/client/calls.js';
+import { useApi } from '../../api/queries.js';
+import { useMay } from '../../api/session.js';
+import { formatBytes, formatTime } from '../../text/format.js';
+import { openDialog } from '../../ui/dialog.js';
+import { Menu } from '../../ui/menu.js';
+import { Empty, Loaded } from '../../ui/notice.js';
+import { ObjectList } from '../objects/object-list.js';
+import { DeleteBackup, DownloadFile, RestoreBackup, shortId } from './backup-dialogs.js';
+import { nameOf, repositoryUrl, TYPE_NAMES } from './backups.js';
+
+interface BackupListProps {
+  readonly repository: string;
+  /** Narrows the list. With `name` it is the list of one instance or volume. */
+  readonly query: Query;
+  /** Those that add to this list. Undefined while they load. */
+  readonly jobs: readonly BackupJob[] | undefined;
+  readonly actions: ReactNode;
+}
+
+/** Each read starts restic, so the list is read again only after the user's changes and when a job has succeeded. */
+function useBackups({ repository, query, jobs }: Omit<BackupListProps, 'actions'>) {
+  const backups = useApi<RepositoryBackup[]>(repositoryUrl(repository, '/backups', query), { refresh: 'actions' });
+  const successes = jobs?.reduce((sum, { succeeded_at }) => sum + (Date.parse(succeeded_at) || 0) / 1000, 0);
+  const seen = useRef(successes);
+  const { refetch } = backups;
+  useEffect(() => {
+    if (seen.current !== undefined && successes !== undefined && seen.current !== successes) void refetch({ cancelRefetch: false });
+    seen.current = successes;
+  }, [successes, refetch]);
+  return backups;
+}
+
+/** The newest first. The server lists only the backups that the user may manage. */
+export function BackupList({ actions, ...source }: BackupListProps): ReactNode {
+  const { repository, query } = source;
+  const backups = useBackups(source);
+  const may = useMay();
+  const rows = useMemo(() => backups.data?.toReversed() ?? [], [backups.data]);
+  const entriesOf = (backup: RepositoryBackup) => {
+    const props = { repository, backup };
+    const mayRestore =
+      backup.type !== 'server' && may('project', backup.type === 'custom' ? 'can_create_storage_volumes' : 'can_create_instances');
+    const hasFiles = backup.type === 'container' || backup.type === 'custom';
+    return [
+      mayRestore && { label: 'Restore', icon: ArchiveRestore, onAction: () => openDialog(<RestoreBackup {...props} />) },
+      hasFiles && { label: 'Download a file', icon: Download, onAction: () => openDialog(<DownloadFile {...props} />) },
+      { label: 'Delete', icon: Trash2, isDanger: true, onAction: () => openDialog(<DeleteBackup {...props} />) },
+    ];
+  };
+  return (
+    <Loaded query={backups}>
+      {() => (
+        <ObjectList
+          label={`Backups in ${repository}`}
+          actions={actions}
+          rows={rows}
+          rowKey={({ id }) => id}
+          textOf={(backup) => `${nameOf(backup)} ${TYPE_NAMES[backup.type]} ${backup.project} ${shortId(backup)} ${backup.created_at}`}
+          empty={
+            <Empty icon={Archive} title="No backups">
+              The list has the backups that your role lets you manage.
+            </Empty>
+          }
+          columns={[
+            { title: 'Taken', cell: ({ created_at }) => formatTime(created_at) },
+            query['name'] === undefined && {
+              title: 'Name',
+              sortBy: nameOf,
+              cell: (backup) => (
+                <>
+                  <strong>{nameOf(backup)}</strong>
+                  {backup.name !== '' && <div className="hint">{TYPE_NAMES[backup.type]}</div>}
+                </>
+              ),
+            },
+            query['project'] === undefined && { title: 'Project', sortBy: ({ project }) => project, cell: ({ project }) => project },
+            { title: 'ID', isMinor: true, cell: (backup) => <code>{shortId(backup)}</code> },
+            { title: 'Size', isMinor: true, isNumber: true, sortBy: ({ size }) => size, cell: ({ size }) => formatBytes(size) },
+            { title: 'Added', isMinor: true, isNumber: true, sortBy: ({ added }) => added, cell: ({ added }) => formatBytes(added) },
+            { title: 'Actions', cell: (backup) => <Menu label={`Actions for ${shortId(backup)}`} entries={entriesOf(backup)} /> },
+          ]}
+        />
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,122 @@
+import { Archive, CalendarClock } from 'lucide-react';
+import { type ReactNode, useState } from 'react';
+import type { RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import { useSearchParameter } from '../../api/location.js';
+import { request } from '../../api/requests.js';
+import { flag, incus, projectFlag } from '../../text/commands.js';
+import { Button, ButtonLink } from '../../ui/button.js';
+import { FormDialog, openDialog } from '../../ui/dialog.js';
+import { Checkbox, Segments } from '../../ui/fields.js';
+import { Link, ManualLink } from '../../ui/link.js';
+import { Loaded, Notice, Problem } from '../../ui/notice.js';
+import { Card } from '../../ui/page.js';
+import { Facts, Time } from '../../ui/values.js';
+import { BackupList } from './backup-list.js';
+import type { BackupOwner } from './backup-owner.js';
+import { repositoryPage, repositoryUrl, subjectWord, useJobs, useRepositories } from './backups.js';
+import { JobStatus } from './jobs.js';
+import { ScheduleDialog, scheduleName } from './schedule-dialog.js';
+
+const filterOf = ({ type, name, pool }: BackupOwner) => ({ type: type === 'custom' ? type : 'instance', name, pool });
+
+/** The schedule of an instance or custom volume, and its backups in one of the repositories. */
+export function OwnerBackups({ owner }: { readonly owner: BackupOwner }): ReactNode {
+  return (
+    <Loaded query={useRepositories()}>
+      {(repositories) =>
+        repositories.length === 0 && !owner.config['backups.schedule'] ? (
+          <Notice
+            action={
+              <ButtonLink to="/backups" isSmall>
+                Repositories
+              </ButtonLink>
+            }
+          >
+            Scheduled backups need a repository, and this project has none.
+          </Notice>
+        ) : (
+          <Shown owner={owner} repositories={repositories.map(({ name }) => name)} />
+        )
+      }
+    </Loaded>
+  );
+}
+
+function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly repositories: readonly string[] }): ReactNode {
+  const { type, project, name, pool, target, config } = owner;
+  const scheduled = config['backups.repository'] ?? '';
+  const [chosen, choose] = useSearchParameter('repository');
+  const repository = [chosen, scheduled].find((one) => repositories.includes(one)) ?? repositories[0];
+  const allJobs = useJobs(project);
+  const jobs = allJobs.data?.filter(
+    (job) =>
+      job.type === type && job.name === name && (type !== 'custom' || (job.pool === pool && (target ?? job.location) === job.location)),
+  );
+  const job = jobs?.find((one) => one.repository === scheduled);
+  const scheduleActions = (
+    <>
+      <ManualLink page="backups#schedules" />
+      {owner.canEdit && (
+        <Button icon={CalendarClock} isSmall onClick={() => openDialog(<ScheduleDialog owner={owner} repositories={repositories} />)}>
+          Set schedule
+        </Button>
+      )}
+    </>
+  );
+  return (
+    <div className="with-aside">
+      <div className="stack">
+        {owner.canManageBackups && repository !== undefined ? (
+          <>
+            <div className="toolbar">
+              <Button tone="primary" icon={Archive} onClick={() => openDialog(<BackUp owner={owner} repository={repository} />)}>
+                Back up now
+              </Button>
+              {repositories.length > 1 && <Segments label="Repository" options={repositories} value={repository} onChange={choose} />}
+            </div>
+            <BackupList key={repository} repository={repository} query={{ ...filterOf(owner), project }} jobs={jobs} actions={null} />
+          </>
+        ) : (
+          <Notice>
+            {repository === undefined ? 'This project has no repository.' : 'Your role does not show the backups in repositories.'}
+          </Notice>
+        )}
+      </div>
+      <Card title="Schedule" actions={scheduleActions}>
+        <Facts
+          facts={{
+            Repository: scheduled && <Link to={repositoryPage(scheduled)}>{scheduled}</Link>,
+            Schedule: scheduleName(config['backups.schedule']),
+            Keep: config['backups.keep'] ?? 'All',
+            Status: job && <JobStatus job={job} />,
+            'Last success': job && <Time value={job.succeeded_at} />,
+            Next: job && <Time value={job.next_at} />,
+          }}
+        />
+        <Problem error={allJobs.error} />
+      </Card>
+    </div>
+  );
+}
+
+function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly repository: string }): ReactNode {
+  const { project, target } = owner;
+  const [full, setFull] = useState(false);
+  const body: RepositoryBackupsPost = { ...filterOf(owner), full };
+  return (
+    <FormDialog
+      title={`Back up ${owner.name} to ${repository}`}
+      submitLabel="Back up"
+      command={incus('backup', 'create', repository, subjectWord(owner), full && '--full', flag('target', target), projectFlag(project))}
+      onSubmit={(onProgress) => request('POST', repositoryUrl(repository, '/backups', { project, target }), body, { onProgress })}
+    >
+      <p className="muted">The backup does not hold {owner.type === 'custom' ? 'its snapshots' : 'its snapshots or its custom volumes'}.</p>
+      <Checkbox
+        label="Read all data"
+        hint="Otherwise only what has changed since the last backup is read."
+        value={full}
+        onChange={setFull}
+      />
+    </FormDialog>
+  );
+}
