@@ -15,6 +15,7 @@ import type { Job } from './jobs/job-plans.js';
 import { BackupMaker } from './making/backup-maker.js';
 import { RepositoryPruner } from './upkeep/repository-pruner.js';
 import { RepositoryVerifier } from './upkeep/repository-verifier.js';
+import { removeStaleLocks } from '@incus/drivers/restic/restic-upkeep.js';
 
 export interface JobRequest {
   /** Undefined: a schedule, which has waited for the job's slot. */
@@ -77,6 +78,8 @@ export class JobRunner {
     order: WorkOrder & { before: BackupJobState; operation: Operation },
   ): Promise<void> {
     const { before, operation } = order;
+    // The lock of a restic that was killed would keep the user's own restic out.
+    if (before.error !== '') await removeStaleLocks(order.restic, order.signal);
     if (job.kind === 'prune') return this.pruner.prune(order);
     if (job.kind === 'verify') {
       const post = request.verify ?? { restore: false, repair: false, name: '' };

@@ -55,7 +55,10 @@ export class Complaints {
 
   /** @param repository Such as `Backup repository "offsite"`. */
   fault(repository: string, exitCode: number): ResticFault {
-    const said = this.lines.join('\n').replaceAll('\n', '; ');
+    const said = this.lines
+      .filter((line, index) => index === this.lines.length - 1 || !/^\w+\(<.*>\) failed: /.test(line))
+      .join('; ')
+      .replaceAll('\n', '; ');
     if (exitCode === 10)
       return new ResticFault(
         'missing',

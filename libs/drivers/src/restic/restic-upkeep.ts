@@ -15,6 +15,10 @@ const batchesOf = <T>(items: readonly T[]): T[][] =>
 export const openRepository = (restic: Restic, signal: AbortSignal): Promise<void> =>
   inTime(restic, signal, (bounded) => restic.run(['cat', 'config', '--no-lock'], { signal: bounded }));
 
+/** Those of processes that have ended on this host, and all that were not renewed for half an hour. */
+export const removeStaleLocks = (restic: Restic, signal: AbortSignal): Promise<void> =>
+  inTime(restic, signal, (bounded) => restic.run(['unlock'], { signal: bounded }));
+
 /** Opens the repository, or creates it where there is none. @throws ResticFault */
 export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise<void> {
   try {

@@ -11,9 +11,7 @@ import { listSubjects } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { BackupMaker } from '../making/backup-maker.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
-
-/** A backup may still be about to build on a younger draft. */
-const DRAFT_MS = 7 * 86_400_000;
+import { listJobPlans } from '../jobs/job-plans.js';
 
 /** Removes the backups that `backups.keep` does not keep, and frees their space. Those of objects that are gone stay. */
 @Injectable()
@@ -36,16 +34,24 @@ export class RepositoryPruner {
       const [rules, hosts] = [keepRulesOf(policy), series.filter((host) => latest.has(host))];
       if (rules.length > 0) await applyRules(restic, { hosts, tag: BACKUP_TAG, rules }, run);
     }
-    const drafts = (await listSnapshots(restic, [DRAFT_TAG], signal)).filter(
-      ({ host, time }) => time < (latest.get(host) ?? '') || Date.parse(time) < Date.now() - DRAFT_MS,
-    );
+    const drafts = await listSnapshots(restic, [DRAFT_TAG], signal);
+    const unfinished = await this.unfinishedSeries(repository.name);
+    const spent = drafts.filter(({ host, time }) => !unfinished.has(host) || time < (latest.get(host) ?? ''));
     await forgetSnapshots(
       restic,
-      drafts.map(({ id }) => id),
+      spent.map(({ id }) => id),
       run,
     );
     progress.say('Freeing space');
     await prune(restic, run);
+  }
+
+  /** Those whose next pass can still build on a draft. */
+  private async unfinishedSeries(name: string): Promise<Set<string>> {
+    const plans = (await this.store.read(listJobPlans)).filter(
+      ({ repositoryName, state }) => repositoryName === name && state !== undefined && (state.runnerId !== null || state.error !== ''),
+    );
+    return new Set(plans.map(({ subject }) => this.maker.series(subject)));
   }
 
   private seriesByPolicy({ name, config }: WorkOrder['repository']): Promise<Map<string, string[]>> {

@@ -1,0 +1,113 @@
+/** Backups of a real VM, of block and ISO volumes, and on btrfs. */
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { BackupCommands } from '../fixtures/backup-commands.js';
+import { whyNoBtrfs } from '../fixtures/btrfs.js';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { busyboxImage } from '../fixtures/images/images.js';
+import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+
+jest.setTimeout(900_000);
+
+const MIB = 1024 ** 2;
+const folder = mkdtempSync(join(tmpdir(), 'incus-ts-backup-kinds-'));
+let incus: BackupCommands;
+const inPool = (pool: string, ...path: readonly string[]): string => join(incus.daemon.dir, 'storage-pools', pool, ...path);
+const guest = (name: string, script: string): string => incus.ok(`exec ${name} -- sh -c`, script);
+const booted = (name: string): Promise<void> =>
+  until(() => incus.daemon.incus(['exec', name, '--', 'true']).status === 0, 400_000, `the agent of ${name}`, SLOW_POLL_MS);
+
+beforeAll(async () => {
+  const environment = machinesAreUsable() ? { INCUS_AGENT_PATH: machineFiles().agents } : {};
+  incus = new BackupCommands(await TestDaemon.start({ name: 'backup-kinds', environment }));
+  incus.ok('storage create dir dir');
+  incus.ok('profile device add default root disk path=/ pool=dir');
+  incus.ok(`backup repository create offsite ${folder}/offsite --password-file -`);
+});
+
+afterAll(async () => {
+  await incus.daemon.dispose();
+  rmSync(folder, { recursive: true });
+});
+
+(machinesAreUsable() ? test : test.skip)(
+  'a running VM comes back with its files, NVRAM and TPM; verify finds a write behind its back',
+  async () => {
+    incus.ok('image import --alias vm', machineFiles().image);
+    incus.ok('init vm v1 --vm -c security.secureboot=false -d root,size=256MiB');
+    incus.ok('config device add v1 tpm tpm');
+    incus.ok('start v1');
+    await booted('v1');
+    incus.ok('backup create offsite v1');
+    // Without `sync`: the backup has to flush it.
+    const sum = guest('v1', 'dd if=/dev/urandom of=/root/data bs=1M count=2 2>&-; md5sum /root/data');
+    incus.ok('backup create offsite v1');
+    expect(incus.backups('offsite', 'v1')[1]?.added).toBeLessThan(4 * MIB);
+    expect(incus.ok('backup verify offsite')).toMatch(/OK +source default\/v1/);
+
+    incus.ok('backup restore offsite v1 v2');
+    const [original, restored] = ['v1', 'v2'].map((name) => (file: string) => inPool('dir', 'virtual-machines', name, file));
+    expect(readFileSync(restored!('qemu.nvram')).equals(readFileSync(original!('qemu.nvram')))).toBe(true);
+    expect(readdirSync(restored!('tpm.tpm'))).toContain('tpm2-00.permall');
+
+    incus.ok('pause v1');
+    execFileSync('dd', [
+      'if=/dev/urandom',
+      `of=${original!('root.img')}`,
+      'bs=4096',
+      'count=1',
+      'seek=60000',
+      'conv=notrunc',
+      'status=none',
+    ]);
+    expect(incus.refused('backup verify offsite')).toContain('1 blocks have changed without a record');
+    expect(incus.ok('backup verify offsite')).toMatch(/OK +source/);
+    incus.ok('delete --force v1');
+    incus.ok('start v2');
+    await booted('v2');
+    expect(guest('v2', 'md5sum /root/data')).toBe(sum);
+    incus.ok('delete --force v2');
+    expect(incus.ok('backup verify offsite v1 --restore')).toMatch(/OK +restore default\/v1/);
+  },
+);
+
+test('block and ISO volumes come back', () => {
+  incus.ok('storage volume create dir disk --type block size=8MiB');
+  writeFileSync(inPool('dir', 'custom/default_disk/root.img'), randomBytes(MIB), { flag: 'r+' });
+  execFileSync('genisoimage', ['-quiet', '-o', join(folder, 'cd.iso'), import.meta.filename]);
+  incus.ok(`storage volume import dir ${folder}/cd.iso cd`);
+  for (const [name, suffix] of [
+    ['disk', ''],
+    ['cd', '.iso'],
+  ] as const) {
+    incus.ok(`backup create offsite --volume dir/${name}`);
+    incus.ok(`backup restore offsite --volume dir/${name} ${name}2`);
+    const [before, after] = [name, `${name}2`].map((one) => readFileSync(inPool('dir', `custom/default_${one}${suffix}/root.img`)));
+    expect(after?.equals(before!)).toBe(true);
+    for (const one of [name, `${name}2`]) incus.ok('storage volume delete dir', one);
+  }
+});
+
+(whyNoBtrfs() === undefined ? test : test.skip)('on btrfs a container is read from a snapshot, which leaves nothing behind', async () => {
+  incus.ok('storage create fast btrfs size=256MiB');
+  incus.ok('image import --alias bb', (await busyboxImage(join(folder, 'image'))).metadataPath);
+  incus.ok('launch bb c1 --storage fast');
+  execFileSync('btrfs', ['subvolume', 'create', inPool('fast', 'containers/c1/rootfs/nested')]);
+  writeFileSync(inPool('fast', 'containers/c1/rootfs/nested/file'), 'inside');
+  const subvolumes = (): string =>
+    execFileSync('btrfs', ['subvolume', 'list', inPool('fast')], { encoding: 'utf8' }).replace(/ gen \d+/g, '');
+  const before = subvolumes();
+  for (let round = 0; round < 2; round++) incus.ok('backup create offsite c1');
+  expect(incus.backups('offsite', 'c1')[1]?.added).toBeLessThan(10_000);
+  await until(() => subvolumes() === before, 30_000, 'the snapshots to go');
+  for (const pool of ['fast', 'dir']) {
+    incus.ok(`backup restore offsite c1 in-${pool} --storage ${pool}`);
+    incus.ok(`start in-${pool}`);
+    expect(guest(`in-${pool}`, 'cat /nested/file')).toBe('inside');
+  }
+});
