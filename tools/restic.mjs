@@ -11,11 +11,11 @@ const BUILD = join(import.meta.dirname, '../.build');
 export const RESTIC = join(BUILD, 'native/restic');
 /** Its licence, and where its sources are. */
 export const RESTIC_COPYRIGHT = join(BUILD, 'native/restic.copyright');
-export const RESTIC_MIN = '0.17';
+export const RESTIC_MIN = '0.17.2';
 
 /** @param {string} program */
 export function isNewEnough(program) {
-  const version = /^restic (\d+\.\d+)/.exec(spawnSync(program, ['version'], { encoding: 'utf8' }).stdout ?? '')?.[1];
+  const version = /^restic (\d+\.\d+\.\d+)/.exec(spawnSync(program, ['version'], { encoding: 'utf8' }).stdout ?? '')?.[1];
   return version !== undefined && version.localeCompare(RESTIC_MIN, 'en', { numeric: true }) >= 0;
 }
 

@@ -127,7 +127,8 @@ const soon = (condition: () => boolean | Promise<boolean>, what: string): Promis
   test.each(['damaged', 'missing'])('a %s pack hides its backups, no new one builds on it, and a repair ends that', async (fault) => {
     const known = await s3.keys('one/data/');
     change(2, 'c2', 3);
-    on(2).ok('backup create offsite c2');
+    // It leaves a draft with the same data.
+    on(2).ok('backup create offsite c2 --full');
     const added = (await s3.keys('one/data/')).filter((key) => !known.includes(key));
     const packs = await Promise.all(added.map(async (key) => ({ key, content: await s3.read(key) })));
     const { key, content } = packs.reduce((a, b) => (a.content.length > b.content.length ? a : b));
@@ -137,6 +138,7 @@ const soon = (condition: () => boolean | Promise<boolean>, what: string): Promis
     expect(on(1).refused('backup create offsite c2')).toContain('The new backup cannot be read');
     expect(on(1).refused('backup prune offsite')).toContain('is damaged');
     expect(count('c2')).toBe(before - 1);
+    change(2, 'c2', 3);
     expect(on(1).ok('backup verify offsite --repair')).toContain('Repaired');
     on(1).ok('backup create offsite c2');
     expect(count('c2')).toBe(before);

@@ -1,5 +1,5 @@
 /** Backups of a real VM, of block and ISO volumes, and on btrfs. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,10 +11,12 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+import { once } from 'node:events';
 
 jest.setTimeout(900_000);
 
 const MIB = 1024 ** 2;
+const SUM = 'dd if=/dev/sda bs=1M skip=200 count=2 2>&- | md5sum';
 const folder = mkdtempSync(join(tmpdir(), 'incus-ts-backup-kinds-'));
 let incus: BackupCommands;
 const inPool = (pool: string, ...path: readonly string[]): string => join(incus.daemon.dir, 'storage-pools', pool, ...path);
@@ -23,9 +25,10 @@ const booted = (name: string): Promise<void> =>
   until(() => incus.daemon.incus(['exec', name, '--', 'true']).status === 0, 400_000, `the agent of ${name}`, SLOW_POLL_MS);
 
 beforeAll(async () => {
-  const environment = machinesAreUsable() ? { INCUS_AGENT_PATH: machineFiles().agents } : {};
+  const environment: Record<string, string> = machinesAreUsable() ? { INCUS_AGENT_PATH: machineFiles().agents } : {};
   incus = new BackupCommands(await TestDaemon.start({ name: 'backup-kinds', environment }));
   incus.ok('storage create dir dir');
+  incus.ok('image import --alias bb', (await busyboxImage(join(folder, 'image'))).metadataPath);
   incus.ok('profile device add default root disk path=/ pool=dir');
   incus.ok(`backup repository create offsite ${folder}/offsite --password-file -`);
 });
@@ -44,8 +47,9 @@ afterAll(async () => {
     incus.ok('start v1');
     await booted('v1');
     incus.ok('backup create offsite v1');
-    // Without `sync`: the backup has to flush it.
-    const sum = guest('v1', 'dd if=/dev/urandom of=/root/data bs=1M count=2 2>&-; md5sum /root/data');
+    // The guest keeps its device open, so the data stays in its cache until the backup flushes it.
+    guest('v1', 'sleep 1000 </dev/sda >&- 2>&- & dd if=/dev/urandom of=/dev/sda bs=1M seek=200 count=2 2>&-');
+    const sum = guest('v1', SUM);
     incus.ok('backup create offsite v1');
     expect(incus.backups('offsite', 'v1')[1]?.added).toBeLessThan(4 * MIB);
     expect(incus.ok('backup verify offsite')).toMatch(/OK +source default\/v1/);
@@ -70,7 +74,7 @@ afterAll(async () => {
     incus.ok('delete --force v1');
     incus.ok('start v2');
     await booted('v2');
-    expect(guest('v2', 'md5sum /root/data')).toBe(sum);
+    expect(guest('v2', SUM)).toBe(sum);
     incus.ok('delete --force v2');
     expect(incus.ok('backup verify offsite v1 --restore')).toMatch(/OK +restore default\/v1/);
   },
@@ -95,7 +99,6 @@ test('block and ISO volumes come back', () => {
 
 (whyNoBtrfs() === undefined ? test : test.skip)('on btrfs a container is read from a snapshot, which leaves nothing behind', async () => {
   incus.ok('storage create fast btrfs size=256MiB');
-  incus.ok('image import --alias bb', (await busyboxImage(join(folder, 'image'))).metadataPath);
   incus.ok('launch bb c1 --storage fast');
   execFileSync('btrfs', ['subvolume', 'create', inPool('fast', 'containers/c1/rootfs/nested')]);
   writeFileSync(inPool('fast', 'containers/c1/rootfs/nested/file'), 'inside');
@@ -110,4 +113,35 @@ test('block and ISO volumes come back', () => {
     incus.ok(`start in-${pool}`);
     expect(guest(`in-${pool}`, 'cat /nested/file')).toBe('inside');
   }
+});
+
+test('on dir, what a running container writes to a mapped file during the first pass is in the backup', async () => {
+  incus.ok('launch bb mapped');
+  incus.ok('backup repository set offsite limits.upload=1MiB');
+  const root = inPool('dir', 'containers/mapped/rootfs');
+  writeFileSync(join(root, 'a-database'), Buffer.alloc(4096, ' '));
+  writeFileSync(join(root, 'slow'), randomBytes(8 * MIB));
+  const script = `import mmap, sys\nf = open('a-database', 'r+b'); m = mmap.mmap(f.fileno(), 0)\nwhile line := sys.stdin.readline(): m[:4] = line.encode(); print(flush=True)`;
+  const writer = spawn('python3', ['-c', script], { cwd: root, stdio: ['pipe', 'pipe', 'inherit'] });
+  const write = (text: string): Promise<unknown> => (writer.stdin.write(`${text}\n`), once(writer.stdout, 'data'));
+  const has = (directory: string): boolean =>
+    readdirSync(join(folder, 'offsite', directory), { recursive: true }).some((name) => name.includes('-tmp-'));
+  try {
+    await write('one');
+    const backup = incus.daemon.incusInBackground(['backup', 'create', 'offsite', 'mapped']);
+    await until(() => has('data'), 60_000, 'the first pass to upload');
+    await write('two');
+    expect(await backup).toBe(0);
+  } finally {
+    writer.stdin.end();
+  }
+  expect(incus.ok('backup file pull offsite mapped /a-database -').trim()).toBe('two');
+
+  // The backup that the next one would build on is gone.
+  incus.ok('backup repository unset offsite limits.upload');
+  incus.ok('backup delete offsite', incus.backups('offsite', 'mapped')[0]?.id ?? '');
+  incus.ok('backup prune offsite');
+  incus.ok('backup create offsite mapped');
+  incus.ok(`backup file pull offsite mapped / ${folder}/all.tar`);
+  expect(execFileSync('tar', ['tf', join(folder, 'all.tar')], { encoding: 'utf8' })).toContain('slow');
 });

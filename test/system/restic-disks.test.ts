@@ -26,7 +26,18 @@ async function repository(name: string): Promise<{ restic: Restic; stock: (...ar
   const program = await findRestic(join(import.meta.dirname, '../../.build/native/incus-sidecar'));
   const [url, password, env] = [join(folder, name), 'secret', { PATH: process.env['PATH'] ?? '' }];
   await quickRepository(url, password);
-  const access = { name, url, password, variables: {}, authority: '', sshKey: '', knownHosts: '', uploadRate: 0, downloadRate: 0 };
+  const access = {
+    name,
+    url,
+    password,
+    tags: [],
+    variables: {},
+    authority: '',
+    sshKey: '',
+    knownHosts: '',
+    uploadRate: 0,
+    downloadRate: 0,
+  };
   return {
     restic: new Restic({ program, scratch: join(folder, 'scratch'), cache: join(folder, 'cache'), env }, access),
     stock: (...args) =>

@@ -33,7 +33,7 @@ export const SHAPES = {
   AuthIdentity: 'id:s name:s groups:[]s',
   BackupRepositoryPut: 'description:s config:{}s',
   BackupRepository: 'name:s url:s <BackupRepositoryPut> secret_names:[]s damage:s used_by:[]s',
-  RepositoryBackup: 'id:s type:s project:s name:s pool:s location:s created_at:t size:i added:i',
+  RepositoryBackup: 'id:s type:s project:s name:s pool:s series:s location:s created_at:t size:i added:i',
   BackupJob: 'repository:s type:s project:s name:s pool:s location:s schedule:s status:s succeeded_at:s failed_at:s error:s next_at:s',
   ClusterGroup: '<ClusterGroupPut> <ClusterGroupPost> used_by:[]s?',
   ClusterGroupPost: 'name:s',

@@ -30,12 +30,14 @@ import { RepositoryVerifier } from './upkeep/repository-verifier.js';
 import { SourceChecks } from './upkeep/source-checks.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ClockOf, systemClock } from '../clock.js';
+import { BackupDeletions } from './upkeep/backup-deletions.js';
 
 @Module({
   imports: [InstancesModule, OperationsModule],
   controllers: [BackupJobsController, BackupRepositoriesController, RecoveryController, RepositoryBackupsController],
   providers: [
     BackupCatalog,
+    BackupDeletions,
     BackupMaker,
     BackupRepositoriesService,
     BackupRestores,

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { realpath } from 'node:fs/promises';
 import { dirname, join, basename, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -27,7 +28,7 @@ import { lifecycleEvent } from '../events/event-hub.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { StoreOf } from '../store.port.js';
 import { isAdministrator, isGiven, repositoryFor } from './core/backup-rights.js';
-import { accessOf, checkedConfig, checkedSecrets, checkUrl } from './core/repository-config.js';
+import { accessOf, checkedConfig, checkedSecrets, checkUrl, WRITER_KEY } from './core/repository-config.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { listSubjects, urlOf } from './core/subjects.js';
 
@@ -64,7 +65,12 @@ export class BackupRepositoriesService {
     if (problem !== undefined) throw invalid(problem);
     checkUrl(post.url);
     const url = post.url.startsWith('/') ? await this.checkedDirectory(post.url) : post.url;
-    const repository = { ...post, url, config: checkedConfig(post.config), secrets: checkedSecrets(post.secrets) };
+    const repository = {
+      ...post,
+      url,
+      config: { [WRITER_KEY]: randomUUID(), ...checkedConfig(post.config) },
+      secrets: checkedSecrets(post.secrets),
+    };
     await this.store.read((view) => requireNewRepository(view, repository));
     await openOrCreate(await this.restics.of(repository), caller.signal);
     await this.store.transaction(async (tx) => {
@@ -80,11 +86,16 @@ export class BackupRepositoriesService {
       return [found, render(view, caller, found)] as const;
     });
     const { description, config, secrets } = change(shown);
-    const after = { ...before, description, config: checkedConfig(config), secrets: checkedSecrets({ ...before.secrets, ...secrets }) };
-    const login = (repository: BackupRepositoryRecord) => ({ ...accessOf(repository), uploadRate: 0, downloadRate: 0 });
+    const after = {
+      ...before,
+      description,
+      config: { [WRITER_KEY]: before.config[WRITER_KEY] ?? '', ...checkedConfig(config) },
+      secrets: checkedSecrets({ ...before.secrets, ...secrets }),
+    };
+    const login = (repository: BackupRepositoryRecord) => ({ ...accessOf(repository), tags: [], uploadRate: 0, downloadRate: 0 });
     if (!isDeepStrictEqual(login(before), login(after))) await openRepository(await this.restics.of(after), caller.signal);
     await this.store.transaction(async (tx) => {
-      if (!isDeepStrictEqual({ ...getBackupRepository(tx, name), damage: before.damage }, before))
+      if (!isDeepStrictEqual({ ...getBackupRepository(tx, name), damage: before.damage, incomplete: before.incomplete }, before))
         throw conflict(`Backup repository ${quote(name)} is being modified concurrently; retry`);
       updateBackupRepository(tx, after);
       tx.emit(eventOf(caller, 'updated', name));

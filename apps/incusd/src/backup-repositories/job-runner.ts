@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
 import type { BackupJobState } from '@incus/db/repositories/backup-jobs.repository.js';
-import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
+import { listSnapshots, type ResticSnapshot } from '@incus/drivers/restic/restic-snapshots.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
@@ -60,7 +60,7 @@ export class JobRunner {
         const work = (): Promise<void> =>
           this.claims.run(job, claim, async (before) => {
             const order = { caller, repository: job.repository, restic: await this.restics.of(job.repository), progress, signal };
-            await this.carryOut(job, request, { ...order, before, operation });
+            return this.carryOut(job, request, { ...order, before, operation });
           });
         if (caller === undefined) return work();
         progress.say('Waiting for other jobs of the repository');
@@ -76,25 +76,37 @@ export class JobRunner {
     job: Job,
     request: JobRequest,
     order: WorkOrder & { before: BackupJobState; operation: Operation },
-  ): Promise<void> {
+  ): Promise<Partial<BackupJobState>> {
     const { before, operation } = order;
     // The lock of a restic that was killed would keep the user's own restic out.
     if (before.error !== '') await removeStaleLocks(order.restic, order.signal);
-    if (job.kind === 'prune') return this.pruner.prune(order);
-    if (job.kind === 'verify') {
+    if (job.kind === 'prune' || job.kind === 'verify') {
       const post = request.verify ?? { restore: false, repair: false, name: '' };
-      return this.verifier.verify(post, order, (checks) => operation.updateMetadata({ checks }));
+      await (job.kind === 'prune'
+        ? this.pruner.prune(order)
+        : this.verifier.verify(post, order, (checks) => operation.updateMetadata({ checks })));
+      return {};
     }
     const dueMs = request.dueMs?.(before);
     // An interrupted run may have stored its backup, and only failed to say so.
-    if (dueMs !== undefined && before.error !== '' && (await this.hasBackupSince(job, dueMs, order))) return;
-    const previousAt = before.error === '' ? (before.succeededAt ?? undefined) : undefined;
-    operation.updateMetadata({ backup: await this.maker.make(job.subject, { ...order, full: request.full ?? false, previousAt }) });
+    const stored = dueMs === undefined || before.error === '' ? undefined : await this.backupSince(job, dueMs, order);
+    if (stored !== undefined) return { backup: stored.id, succeededAt: stored.time };
+    const previous = {
+      parent: before.backup || undefined,
+      previousAt: before.error === '' ? (before.succeededAt ?? undefined) : undefined,
+    };
+    const backup = await this.maker.make(job.subject, { ...order, ...previous, full: request.full ?? false });
+    operation.updateMetadata({ backup });
+    return { backup: backup.id };
   }
 
-  private async hasBackupSince({ subject }: Job, sinceMs: number, { repository, restic, signal }: WorkOrder): Promise<boolean> {
+  private async backupSince(
+    { subject }: Job,
+    sinceMs: number,
+    { repository, restic, signal }: WorkOrder,
+  ): Promise<ResticSnapshot | undefined> {
     const series = this.maker.series(subject);
-    const snapshots = await listSnapshots(restic, [BACKUP_TAG], signal);
-    return snapshots.some(({ id, host, time }) => host === series && Date.parse(time) >= sinceMs && !isDamaged(repository, id));
+    const snapshots = await listSnapshots(restic, [BACKUP_TAG, ...restic.tags], signal);
+    return snapshots.findLast(({ id, host, time }) => host === series && Date.parse(time) >= sinceMs && !isDamaged(repository, id));
   }
 }

@@ -10,6 +10,7 @@ import { ResticRunner } from './core/restic-runner.js';
 import { RepositoryBackupsService } from './repository-backups.service.js';
 import { pullFile } from './restoring/backup-files.js';
 import { BackupRestores } from './restoring/backup-restores.js';
+import { BackupDeletions } from './upkeep/backup-deletions.js';
 
 /** The services judge the caller's rights, because only the body or the backup says what the request is about. */
 @Controller('1.0/x-backup-repositories/:name/backups')
@@ -18,6 +19,7 @@ export class RepositoryBackupsController {
     @Inject(RepositoryBackupsService) private readonly backups: RepositoryBackupsService,
     @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
     @Inject(BackupRestores) private readonly restores: BackupRestores,
+    @Inject(BackupDeletions) private readonly deletions: BackupDeletions,
     @Inject(ResticRunner) private readonly restics: ResticRunner,
   ) {}
 
@@ -45,7 +47,7 @@ export class RepositoryBackupsController {
 
   @Delete(':id')
   async remove(@CallerOf caller: Caller, @PathName('name') name: string, @PathName('id') id: string): Promise<Reply> {
-    return accepted(await this.backups.remove(caller, name, id));
+    return accepted(this.deletions.begin(caller, await this.catalog.find(caller, name, id)));
   }
 
   @Post(':id/restore')
@@ -66,7 +68,7 @@ export class RepositoryBackupsController {
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
     const found = await this.catalog.find(caller, name, id);
-    const file = await this.restics.query(caller.signal, () => pullFile(found, query.get('path') ?? '', caller.signal));
+    const file = await pullFile(this.restics, found, query.get('path') ?? '', caller.signal);
     const length = file.size === undefined ? {} : { contentLength: file.size };
     return raw({ body: file.body, ...length, headers: { 'X-Incus-Type': file.size === undefined ? 'directory' : 'file' } });
   }

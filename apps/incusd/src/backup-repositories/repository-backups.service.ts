@@ -7,31 +7,26 @@ import { getInstance } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects.repository.js';
 import { getStorageVolume, membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { forgetSnapshots } from '@incus/drivers/restic/restic-upkeep.js';
 import { type Caller, link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import type { Operation } from '../operations/operation.js';
-import { OperationsService } from '../operations/operations.service.js';
 import { StoreOf } from '../store.port.js';
 import { COLLECTION } from './backup-repositories.service.js';
 import { BackupCatalog } from './core/backup-catalog.js';
 import { demandBackupsOf, repositoryFor, requireGiven } from './core/backup-rights.js';
 import { instanceSubject, SERVER_NAME, type Subject, volumeSubject } from './core/subjects.js';
-import { progressOf } from './core/work-order.js';
 import { JobRunner } from './job-runner.js';
 
 /** Empty: any. */
 export type BackupFilter = Pick<RepositoryBackupsPost, 'type' | 'name' | 'pool'>;
 
-/** Lists, makes and deletes the backups in a repository. */
+/** Lists and makes the backups in a repository. */
 @Injectable()
 export class RepositoryBackupsService {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
-    @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
     @Inject(JobRunner) private readonly jobs: JobRunner,
   ) {}
@@ -60,17 +55,6 @@ export class RepositoryBackupsService {
     if (caller.identity.kind === 'member') throw conflict(`${quote(post.name)} is on cluster member ${quote(owner.name)}`);
     const path = link(caller.project, COLLECTION, name, 'backups');
     return this.peers.ask<OperationRecord>(owner, { method: 'POST', path, body: post }, caller);
-  }
-
-  /** The next prune frees its space. */
-  async remove(caller: Caller, name: string, id: string): Promise<Operation> {
-    const { restic, backup } = await this.catalog.find(caller, name, id);
-    return this.operations.begin(caller, {
-      description: 'Deleting backup from repository',
-      project: backup.type === 'server' ? '' : caller.project,
-      cancellable: true,
-      run: (operation, signal) => forgetSnapshots(restic, [backup.id], { signal, onLocked: progressOf(operation).onLocked }),
-    });
   }
 
   /** @returns Undefined for the control plane. */

@@ -48,13 +48,15 @@ export interface RepositoryBackup {
   project: string;
   name: string;
   pool: string;
+  /** The same for all backups of one instance or volume, and different for a later one of the same name. The host in restic. */
+  series: string;
   /** The member that made it. */
   location: string;
   /** The moment that it shows. */
   created_at: string;
   /** Of the files or the disk. */
   size: number;
-  /** Of files: the bytes that it added to the repository. Of disks: the bytes of its new blocks, before compression. */
+  /** Of files: the bytes that its last pass added to the repository. Of disks: the bytes of its new blocks, before compression. */
   added: number;
 }
 

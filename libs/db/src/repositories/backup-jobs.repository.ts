@@ -22,13 +22,15 @@ export interface BackupJobState {
   readonly failedAt: string | null;
   /** Of the last attempt. */
   readonly error: string;
+  /** The ID of the last backup, which the next one builds on. */
+  readonly backup?: string;
 }
 
 export type BackupJobRecord = BackupJobKey & BackupJobState;
 
 const SELECT = `SELECT repository_id AS repositoryId, kind, COALESCE(instance_id, storage_volume_id, 0) AS objectId,
-  covered_until AS coveredUntil, runner_id AS runnerId, started_at AS startedAt, succeeded_at AS succeededAt, failed_at AS failedAt, error
-  FROM backup_jobs`;
+  covered_until AS coveredUntil, runner_id AS runnerId, started_at AS startedAt, succeeded_at AS succeededAt, failed_at AS failedAt, error,
+  backup FROM backup_jobs`;
 const OF_KEY = 'repository_id = ? AND kind = ? AND instance_id IS ? AND storage_volume_id IS ?';
 
 const valuesOf = ({ repositoryId, kind, objectId }: BackupJobKey) =>
@@ -55,8 +57,9 @@ export function ensureBackupJob(tx: Tx, key: BackupJobKey, now: string): BackupJ
 
 export function updateBackupJob(tx: Tx, job: BackupJobRecord): void {
   tx.run(
-    `UPDATE backup_jobs SET covered_until = ?, runner_id = ?, started_at = ?, succeeded_at = ?, failed_at = ?, error = ? WHERE ${OF_KEY}`,
-    ...[job.coveredUntil, job.runnerId, job.startedAt, job.succeededAt, job.failedAt, job.error, ...valuesOf(job)],
+    `UPDATE backup_jobs SET covered_until = ?, runner_id = ?, started_at = ?, succeeded_at = ?, failed_at = ?, error = ?, backup = ?
+      WHERE ${OF_KEY}`,
+    ...[job.coveredUntil, job.runnerId, job.startedAt, job.succeededAt, job.failedAt, job.error, job.backup ?? '', ...valuesOf(job)],
   );
 }
 

@@ -18,15 +18,19 @@ export interface BackupRepositoryRecord {
   readonly config: ConfigMap;
   readonly secrets: ConfigMap;
   readonly damage: RepositoryDamage | undefined;
+  /** IDs of snapshots that lack files. They are not listed, and the next prune removes them. */
+  readonly incomplete?: readonly string[];
 }
 
-type Row = Omit<BackupRepositoryRecord, 'config' | 'secrets' | 'damage'> & Record<'config' | 'secrets' | 'damage', string>;
+type Row = Omit<BackupRepositoryRecord, 'config' | 'secrets' | 'damage' | 'incomplete'> &
+  Record<'config' | 'secrets' | 'damage' | 'incomplete', string>;
 
 const recordOf = (row: Row): BackupRepositoryRecord => ({
   ...row,
   config: JSON.parse(row.config) as ConfigMap,
   secrets: JSON.parse(row.secrets) as ConfigMap,
   damage: row.damage === '' ? undefined : (JSON.parse(row.damage) as RepositoryDamage),
+  incomplete: JSON.parse(row.incomplete) as string[],
 });
 
 /** False while the cluster has members of a release before them. */
@@ -69,6 +73,11 @@ export function updateBackupRepository(tx: Tx, { id, description, config, secret
 
 export function setRepositoryDamage(tx: Tx, id: number, damage: RepositoryDamage | undefined): void {
   tx.run('UPDATE backup_repositories SET damage = ? WHERE id = ?', damage === undefined ? '' : JSON.stringify(damage), id);
+}
+
+export function changeIncomplete(tx: Tx, name: string, change: (ids: readonly string[]) => readonly string[]): void {
+  const ids = change(findBackupRepository(tx, name)?.incomplete ?? []);
+  tx.run('UPDATE backup_repositories SET incomplete = ? WHERE name = ?', JSON.stringify(ids), name);
 }
 
 export function deleteBackupRepository(tx: Tx, id: number): void {

@@ -5,7 +5,6 @@ import { storagePools, storagePoolsNodes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { sortedMap } from './config-rows.js';
 import { refuseWitness } from './witnesses.js';
-import { refuseNewerKeys } from './admission/newer-keys.js';
 
 /** Numbers of pool states in the `state` columns, as Incus has them; also what clients are shown. */
 const STATES = ['Pending', 'Created', 'Errored'] as const;
@@ -253,7 +252,6 @@ export function memberId(view: View, name: string): number {
 
 /** As `replaceConfig`, for keys of which each belongs to all members or to one. Empty values are not stored. */
 function writeConfig(tx: Tx, nodeId: number, id: number, config: ConfigMap): void {
-  refuseNewerKeys(tx, config);
   const wanted = new Map(Object.entries(config).filter(([, value]) => value !== ''));
   const rows = tx.all<{ id: number; key: string; value: string }>(
     'SELECT id, key, value FROM storage_pools_config WHERE storage_pool_id = ? AND (node_id IS NULL OR node_id = ?)',

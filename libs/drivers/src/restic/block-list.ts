@@ -106,10 +106,10 @@ export class BlockList {
   }
 
   private async read(moment: DiskMoment, ranges: AsyncIterable<ByteRange>, { signal, onProgress }: ReadOrder): Promise<void> {
-    const zeros = Buffer.alloc(this.blockBytes);
+    const [zeros, reused] = [Buffer.alloc(this.blockBytes), Buffer.allocUnsafe(Math.max(READ_BYTES, this.blockBytes))];
     for await (const { start, end } of this.steps(ranges)) {
       signal.throwIfAborted();
-      const content = await moment.read(start, end - start);
+      const content = await moment.read(start, end - start, reused);
       if (content.length !== end - start) throw new Fault('internal', `The disk ends before byte ${end}`);
       for (let at = 0; at < content.length; at += this.blockBytes) {
         const block = content.subarray(at, at + this.blockBytes);

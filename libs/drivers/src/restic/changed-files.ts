@@ -1,13 +1,18 @@
+/** For directories that are backed up in place. restic takes a file for unchanged while its size, times and inode are. */
 import { createInterface } from 'node:readline';
-import { start } from '../host/process.js';
+import { runOk, start } from '../host/process.js';
 
 /** restic needs about as long for a small file as for this much of a large one. */
 const FILE_BYTES_MIN = 4096;
+const WALK_MS_MAX = 3600_000;
+
+/** A second early, because the times of files lag behind the clock. */
+const changedSince = (since: Date) =>
+  ['find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', `@${Math.floor(since.getTime() / 1000) - 1}`] as const;
 
 /** Whether the files that have changed since a time have at most this size together. It is an estimate, and false when in doubt. */
 export async function hasChangedLittle(directory: string, since: Date, bytesMax: number, signal: AbortSignal): Promise<boolean> {
-  const newer = `@${Math.floor(since.getTime() / 1000)}`;
-  const find = await start(['find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', newer, '-printf', '%s\\n'], { cwd: directory });
+  const find = await start([...changedSince(since), '-printf', '%s\\n'], { cwd: directory });
   const stop = (): void => find.kill('SIGKILL');
   signal.addEventListener('abort', stop);
   find.stderr.resume();
@@ -17,4 +22,19 @@ export async function hasChangedLittle(directory: string, since: Date, bytesMax:
   });
   const status = await find.exited.finally(() => signal.removeEventListener('abort', stop));
   return status === 0 && bytes <= bytesMax;
+}
+
+/** A write to a mapped page changes the times of its file only if the page is clean. Afterwards all are. */
+export async function cleanMappedPages(directory: string, signal: AbortSignal): Promise<void> {
+  await runOk(['sync', '--file-system', '--', directory], { signal, timeoutMs: WALK_MS_MAX });
+}
+
+/**
+ * Makes restic read again the files that have changed since a time: later writes to their mapped pages may have left no trace. It sets
+ * their access times, which changes their ctimes.
+ */
+export async function markChangedFiles(directory: string, since: Date, signal: AbortSignal): Promise<void> {
+  const touch = ['-execdir', 'touch', '--no-dereference', '--no-create', '-a', '--', '{}', '+'];
+  // find refuses a PATH with a relative directory.
+  await runOk([...changedSince(since), ...touch], { cwd: directory, env: { PATH: '/usr/bin:/bin' }, signal, timeoutMs: WALK_MS_MAX });
 }

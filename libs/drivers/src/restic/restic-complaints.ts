@@ -1,6 +1,6 @@
 import { Fault, type FaultKind } from '@incus/base/fault.js';
 
-/** Why restic failed, where callers act on it. `unreachable`: its back end kept failing. */
+/** Why restic failed, where callers act on it. `unreachable`: its back end kept failing, or it was killed. */
 export type ResticFailure = 'missing' | 'locked' | 'password' | 'unreachable' | 'other';
 
 export class ResticFault extends Fault {
@@ -43,6 +43,30 @@ export function jsonOf(line: string): object | undefined {
   }
 }
 
+/** restic itself repeats a failed request for 15 minutes. */
+const OPEN_PATIENCE_MS = 2_000;
+const RETRY_PATIENCE_MS = 60_000;
+
+/** The requests to the back end that restic is repeating. */
+export class Retries {
+  private readonly firstFailedMs = new Map<string, number>();
+
+  /** @param repository Such as `Backup repository "offsite"`. */
+  constructor(private readonly repository: string) {}
+
+  /** @returns Whether the line of standard error is about a retry. @throws ResticFault when a request keeps failing */
+  note(text: string, nowMs: number): boolean {
+    const [, request, cause] = /^(\w+\(.*?\)) (?:returned error, retrying after \S+: (.*)|operation successful after)/.exec(text) ?? [];
+    if (request === undefined) return false;
+    if (cause === undefined) return this.firstFailedMs.delete(request);
+    const [isOpening, firstMs] = [request.includes('<config/'), this.firstFailedMs.get(request) ?? nowMs];
+    this.firstFailedMs.set(request, firstMs);
+    if (isOpening && cause.includes('bucket does not exist')) throw new ResticFault('missing', `${this.repository}: ${cause}`);
+    if (nowMs - firstMs < (isOpening ? OPEN_PATIENCE_MS : RETRY_PATIENCE_MS)) return true;
+    throw new ResticFault('unreachable', `${this.repository} cannot be ${request.startsWith('Save') ? 'written' : 'read'}: ${cause}`);
+  }
+}
+
 /** The last lines that restic wrote to standard error. */
 export class Complaints {
   private readonly lines: string[] = [];
@@ -65,9 +89,8 @@ export class Complaints {
         `${repository} is not at its address. If it is a directory, check that it is mounted on this server`,
       );
     if (exitCode === 11) return new ResticFault('locked', `${repository} is locked: ${said}`);
-    // restic 0.17.0 has no exit code for it.
-    if (exitCode === 12 || said.includes('wrong password or no key found'))
-      return new ResticFault('password', `${repository} does not open with this password`);
+    if (exitCode === 12) return new ResticFault('password', `${repository} does not open with this password`);
+    if (exitCode > 128) return new ResticFault('unreachable', `${repository}: restic was ended by signal ${exitCode - 128}`);
     return new ResticFault('other', `${repository}: ${said || `restic ended with status ${exitCode}`}`);
   }
 }

@@ -4,8 +4,8 @@ import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../host/find-program.js';
 import { run } from '../host/process.js';
 
-/** The first with exit codes for its errors, sparse restores of any file, and REST over a Unix socket. */
-const OLDEST_MINOR = 17;
+/** Before it, restic reports success after some failed restores and changes of tags. */
+const OLDEST = '0.17.2';
 /** Without it every new snapshot of a file system has a new device number, and restic stores all its directories again. */
 const STABLE_TREES = 'device-id-for-hardlinks';
 
@@ -25,13 +25,13 @@ export async function findRestic(sidecar: string): Promise<ResticProgram> {
   const rejected: string[] = [];
   for (const path of places) {
     if (path === undefined || !existsSync(path)) continue;
-    const [, version, major, minor] = /^restic ((\d+)\.(\d+)\S*)/.exec((await run([path, 'version'])).stdout) ?? [];
-    if (version !== undefined && (Number(major) > 0 || Number(minor) >= OLDEST_MINOR)) {
+    const version = /^restic (\d+\.\d+\S*)/.exec((await run([path, 'version'])).stdout)?.[1];
+    if (version !== undefined && version.localeCompare(OLDEST, 'en', { numeric: true }) >= 0) {
       const isKnown = new RegExp(`^${STABLE_TREES}\\s+alpha\\b`, 'm').test((await run([path, 'features'])).stdout);
       return { path, version, features: isKnown ? STABLE_TREES : '' };
     }
     rejected.push(`${path} is ${version === undefined ? 'not restic' : `version ${version}`}`);
   }
   const found = rejected.length === 0 ? 'this server has none' : rejected.join(', ');
-  throw new Fault('unavailable', `Backups need restic 0.${OLDEST_MINOR} or newer, and ${found}. Install it, or set INCUS_RESTIC`);
+  throw new Fault('unavailable', `Backups need restic ${OLDEST} or newer, and ${found}. Install it, or set INCUS_RESTIC`);
 }

@@ -1,6 +1,6 @@
 import type { KeepRule } from '@incus/api/values/keep-policy.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
-import { failedBy } from './restic-complaints.js';
+import { failedBy, ResticFault } from './restic-complaints.js';
 import { inTime } from './restic-snapshots.js';
 
 type Waiting = Pick<ResticRun, 'signal' | 'onLocked'>;
@@ -8,8 +8,18 @@ type Waiting = Pick<ResticRun, 'signal' | 'onLocked'>;
 /** Of hosts or snapshots in one command line. */
 const BATCH = 1_000;
 
-const batchesOf = <T>(items: readonly T[]): T[][] =>
-  Array.from({ length: Math.ceil(items.length / BATCH) }, (_, index) => items.slice(index * BATCH, (index + 1) * BATCH));
+/** restic keeps a copy of each in the run's directory. */
+const PACKS_AT_ONCE = 8;
+
+const batchesOf = <T>(items: readonly T[], size = BATCH): T[][] =>
+  Array.from({ length: Math.ceil(items.length / size) }, (_, index) => items.slice(index * size, (index + 1) * size));
+
+/** Before 0.19, restic succeeds although it could not remove a snapshot, as in an append-only repository. */
+async function forget(restic: Restic, args: readonly string[], run: Waiting): Promise<void> {
+  let refusal: string | undefined;
+  await restic.run(['forget', ...args], { ...run, onComplaint: (text) => void (refusal ??= /^unable to remove.*/.exec(text)?.[0]) });
+  if (refusal !== undefined) throw new ResticFault('other', `${restic.shown}: ${refusal}`);
+}
 
 /** @throws ResticFault */
 export const openRepository = (restic: Restic, signal: AbortSignal): Promise<void> =>
@@ -29,7 +39,7 @@ export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise
   }
 }
 
-/** Of each host's snapshots with the tag, removes those that no rule keeps. */
+/** Of each host's snapshots with the tag and those of `restic`, removes those that no rule keeps. */
 export async function applyRules(
   restic: Restic,
   { hosts, tag, rules }: { readonly hosts: readonly string[]; readonly tag: string; readonly rules: readonly KeepRule[] },
@@ -37,11 +47,15 @@ export async function applyRules(
 ): Promise<void> {
   const keep = rules.map(({ unit, count }) => `--keep-${unit}=${count}`);
   for (const batch of batchesOf(hosts))
-    await restic.run(['forget', '--group-by', 'host', `--tag=${tag}`, ...batch.map((host) => `--host=${host}`), ...keep], run);
+    await forget(
+      restic,
+      ['--group-by', 'host', `--tag=${[tag, ...restic.tags].join(',')}`, ...batch.map((host) => `--host=${host}`), ...keep],
+      run,
+    );
 }
 
 export async function forgetSnapshots(restic: Restic, ids: readonly string[], run: Waiting): Promise<void> {
-  for (const batch of batchesOf(ids)) await restic.run(['forget', ...batch], run);
+  for (const batch of batchesOf(ids)) await forget(restic, batch, run);
 }
 
 /** Frees the space of data that no snapshot needs. */
@@ -84,7 +98,7 @@ async function check(restic: Restic, flags: readonly string[], run: Parameters<t
 
 /** Takes missing and damaged data out of the index, so that the next snapshots store it again. */
 export async function dropDamagedData(restic: Restic, { packs }: Damage, run: Waiting): Promise<void> {
-  for (const batch of batchesOf(packs)) await restic.run(['repair', 'packs', ...batch], run);
+  for (const batch of batchesOf(packs, PACKS_AT_ONCE)) await restic.run(['repair', 'packs', ...batch], run);
   await restic.run(['repair', 'index'], run);
 }
 

@@ -7,7 +7,7 @@ import { Fault } from '@incus/base/fault.js';
 import { SecretRemover } from '@incus/base/secret-remover.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { start } from '../host/process.js';
-import { complaintOf, Complaints, failedBy, ResticFault } from './restic-complaints.js';
+import { complaintOf, Complaints, failedBy, Retries } from './restic-complaints.js';
 import type { ResticProgram } from './restic-program.js';
 
 /** How this server runs restic. */
@@ -25,6 +25,8 @@ export interface RepositoryAccess {
   readonly name: string;
   readonly url: string;
   readonly password: string;
+  /** Each new snapshot gets these too. */
+  readonly tags: readonly string[];
   /** Credentials and settings of the back end. */
   readonly variables: Readonly<Record<string, string>>;
   /** PEM. Empty: the system's. */
@@ -52,9 +54,6 @@ export interface ResticRun {
   readonly limits?: 'upload' | 'download';
 }
 
-/** restic itself repeats a failed request for 15 minutes. */
-const OPEN_PATIENCE_MS = 3_000;
-const RETRY_PATIENCE_MS = 60_000;
 /** Long enough for a prune, and for the lock of a lost server to become stale. */
 const LOCK_PATIENCE_MS = 6 * 3600_000;
 const LOCK_PAUSE_MS_MAX = 30_000;
@@ -64,6 +63,7 @@ const KILL_AFTER_MS = 5_000;
 /** Runs restic on one repository. */
 export class Restic {
   readonly shown: string;
+  readonly tags: readonly string[];
   private readonly secrets: SecretRemover;
 
   constructor(
@@ -71,6 +71,7 @@ export class Restic {
     private readonly access: RepositoryAccess,
   ) {
     this.shown = `Backup repository ${quote(access.name)}`;
+    this.tags = access.tags;
     const hidden = Object.entries(access.variables).filter(([name]) => /KEY|SECRET|PASSWORD|TOKEN|SAS/.test(name));
     this.secrets = new SecretRemover([access.password, ...hidden.map(([, value]) => value)], '[secret]');
   }
@@ -81,6 +82,8 @@ export class Restic {
     const deadlineMs = Date.now() + LOCK_PATIENCE_MS;
     for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * 2 + 500, LOCK_PAUSE_MS_MAX)) {
       try {
+        // It takes a lock, and fails without anything being held for it.
+        if (pauseMs > 0 && options.around !== undefined) await this.attempt(['cat', 'config'], { signal });
         return await around(() => this.attempt(args, options));
       } catch (error) {
         if (!failedBy(error, 'locked') || Date.now() > deadlineMs) throw error;
@@ -136,12 +139,12 @@ export class Restic {
     const program = await start(['setpriv', '--pdeathsig', 'TERM', ...argv], { env, cwd: folder });
     program.stdin.end();
     let stopped: { readonly reason: unknown } | undefined;
-    const timers: { retry?: NodeJS.Timeout | undefined; kill?: NodeJS.Timeout } = {};
+    let killer: NodeJS.Timeout | undefined;
     const stop = (reason: unknown): void => {
       if (stopped !== undefined) return;
       stopped = { reason };
       program.kill('SIGTERM');
-      timers.kill = setTimeout(() => {
+      killer = setTimeout(() => {
         program.kill('SIGKILL');
         // Its ssh may still have them open.
         for (const stream of [program.stdout, program.stderr]) stream.destroy();
@@ -150,21 +153,12 @@ export class Restic {
     const abort = (): void => stop(options.signal.reason);
     options.signal.addEventListener('abort', abort);
     if (options.signal.aborted) abort();
-    const complaints = new Complaints();
+    const [complaints, retries] = [new Complaints(), new Retries(this.shown)];
     createInterface({ input: program.stderr }).on('line', (line) => {
       const { text, isOfFile } = complaintOf(this.secrets.removeFrom(line));
-      const [, request, cause] = /^(\w+\(.*?\)) returned error, retrying after \S+: (.*)/.exec(text) ?? [];
-      if (request !== undefined) {
-        const fault = new ResticFault(
-          'unreachable',
-          `${this.shown} cannot be ${request.startsWith('Save') ? 'written' : 'read'}: ${cause}`,
-        );
-        timers.retry ??= setTimeout(() => stop(fault), request.includes('<config/') ? OPEN_PATIENCE_MS : RETRY_PATIENCE_MS);
-      } else if (/ operation successful after \d+ retries$/.test(text)) {
-        clearTimeout(timers.retry);
-        timers.retry = undefined;
-      } else complaints.add(text);
       try {
+        if (retries.note(text, performance.now())) return;
+        complaints.add(text);
         options.onComplaint?.(text, isOfFile);
       } catch (error) {
         stop(error);
@@ -177,8 +171,7 @@ export class Restic {
       if (exitCode !== 0) throw complaints.fault(this.shown, exitCode);
     } finally {
       options.signal.removeEventListener('abort', abort);
-      clearTimeout(timers.retry);
-      clearTimeout(timers.kill);
+      clearTimeout(killer);
     }
   }
 

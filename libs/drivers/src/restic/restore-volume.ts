@@ -6,9 +6,10 @@ import { fillDisk, inOrder } from '../disk/disk-content.js';
 import { DISK_FILE, type VolumeDisk } from '../disk/disk-file.js';
 import { DESCRIPTION_BYTES_MAX } from '../documents/backup-index.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
-import { jsonOf } from './restic-complaints.js';
+import { failedBy, jsonOf } from './restic-complaints.js';
 import { inTime } from './restic-snapshots.js';
 import { INDEX_NAME, staged, VOLUME_NAME } from './volume-stage.js';
+import { openRepository } from './restic-upkeep.js';
 
 export interface RestoreOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
   readonly snapshot: string;
@@ -31,7 +32,7 @@ export const readIndex = (restic: Restic, snapshot: string, signal: AbortSignal)
     restic.output(['dump', READ, snapshot, `/${INDEX_NAME}`], { signal: bounded }, DESCRIPTION_BYTES_MAX),
   );
 
-/** @throws Fault at the first file that cannot be restored exactly */
+/** @throws Fault when a file cannot be restored. restic drops attributes that the file system does not support. */
 export async function restoreVolume(restic: Restic, order: RestoreOrder): Promise<void> {
   const { snapshot, disk, onProgress, signal } = order;
   const isDevice = disk !== undefined && disk.target.file === undefined;
@@ -48,17 +49,35 @@ export async function restoreVolume(restic: Restic, order: RestoreOrder): Promis
   });
   if (!isDevice) return;
   const { target, bytes } = disk;
-  const options = { bytesExpected: bytes, bytesMax: bytes, onProgress: (done: number) => onProgress(done, bytes) };
+  let writtenBytes = 0;
+  const options = { bytesExpected: bytes, bytesMax: bytes, onProgress: (done: number) => onProgress((writtenBytes = done), bytes) };
   await dump(restic, snapshot, DISK_PATH, { signal, output: (stdout) => fillDisk(target, inOrder(stdout), options) });
+  if (writtenBytes !== bytes) throw new Fault('internal', `The disk of the backup has ${writtenBytes} bytes instead of ${bytes}`);
 }
 
 /** Writes a file of a snapshot to `output`, or a directory as a tar archive. Only the result tells whether that was all of it. */
 export const dump = (restic: Restic, snapshot: string, path: string, run: Pick<ResticRun, 'signal' | 'output'>): Promise<void> =>
   restic.run(['dump', READ, snapshot, path], { ...run, limits: 'download' });
 
-/** Reads all of a snapshot from the repository itself. @throws Fault when that fails */
-export const readBack = (restic: Restic, snapshot: string, signal: AbortSignal): Promise<void> =>
-  restic.run(['dump', READ, '--no-cache', snapshot, '/'], { signal, limits: 'download' });
+/** Before restic 0.19, `dump` leaves out a directory that it cannot load, and succeeds. @throws Fault when there is one below `path` */
+export const requireDirectories = (restic: Restic, snapshot: string, path: string, signal: AbortSignal): Promise<void> =>
+  restic.run(['ls', READ, '--no-cache', '--recursive', snapshot, path], { signal });
+
+/** Reads all of a snapshot from the repository itself. @throws Fault when the cause of a failure may lie elsewhere */
+export async function isReadable(restic: Restic, snapshot: string, signal: AbortSignal): Promise<boolean> {
+  // tar is faster, but has no form for some names of attributes.
+  for (const archive of ['tar', 'zip']) {
+    try {
+      await requireDirectories(restic, snapshot, '/', signal);
+      await restic.run(['dump', READ, '--no-cache', `--archive=${archive}`, snapshot, '/'], { signal, limits: 'download' });
+      return true;
+    } catch (error) {
+      if (!failedBy(error, 'other')) throw error;
+      await openRepository(restic, signal);
+    }
+  }
+  return false;
+}
 
 export interface SnapshotEntry {
   /** `file`, `dir`, `symlink`, … */

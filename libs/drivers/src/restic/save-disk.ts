@@ -48,7 +48,7 @@ export async function saveDisk(restic: Restic, order: DiskOrder): Promise<SavedS
   const summary = { total_bytes_processed: blocks.bytes, data_added: added, data_added_packed: added };
   const source = await ServedRepository.of([...small('tree', tree.trees), ...small('data', [...tree.data, ...zeros.values()]), ...packs], {
     ...{ time, tree: tree.root, paths: [`/${INDEX_NAME}`, `/${VOLUME_NAME}`] },
-    ...{ hostname: labels.host, username: 'root', tags: labels.tags, summary },
+    ...{ hostname: labels.host, username: 'root', tags: [...labels.tags, ...restic.tags], summary },
   });
   return { id: await copyFrom(restic, source, order), size: blocks.bytes, added };
 }

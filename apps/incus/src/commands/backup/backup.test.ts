@@ -15,7 +15,7 @@ import { COMMANDS } from '../tree.js';
 const REPOSITORY = '/1.0/x-backup-repositories/offsite';
 const backupOf = (digit: string, createdAt: string, fields: Partial<RepositoryBackup> = {}): RepositoryBackup => ({
   ...{ id: digit.repeat(64), type: 'container', project: 'default', name: 'web', pool: 'default', location: 'm1' },
-  ...{ created_at: createdAt, size: 3 << 20, added: 2048, ...fields },
+  ...{ series: 'one', created_at: createdAt, size: 3 << 20, added: 2048, ...fields },
 });
 const FIRST = backupOf('f', '2026-12-01T13:00:27.5Z');
 const LATEST = backupOf('a', '2026-12-05T13:00:00Z');

@@ -49,6 +49,12 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
     if (other !== undefined) throw new Error(`Several backups have an ID that starts with ${quoted(id)}. Give more digits`);
     return found;
   }
+  // Each member can have a volume of its own with this name.
+  const members = [...new Set(new Map(backups.map(({ series, location }) => [series, location])).values())];
+  if (subject.type === 'custom' && members.length > 1)
+    throw new Error(
+      `Members ${members.map(quoted).join(' and ')} have backed up different volumes of this name. Choose one with --id from "incus backup list"`,
+    );
   const endMs = at === '' ? Infinity : endOfTime(at);
   const found = backups.findLast((backup) => Date.parse(backup.created_at) <= endMs);
   if (found === undefined)

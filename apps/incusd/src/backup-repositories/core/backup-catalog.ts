@@ -9,7 +9,7 @@ import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
 import { BACKUP_TAG, backupOf } from './backup-labels.js';
-import { isAdministrator, isGiven, mayUseBackupsOf, repositoryFor } from './backup-rights.js';
+import { isAdministrator, isGiven, mayUseBackup, repositoryFor } from './backup-rights.js';
 import { ResticRunner } from './restic-runner.js';
 
 export interface FoundBackup {
@@ -18,8 +18,8 @@ export interface FoundBackup {
   readonly backup: RepositoryBackup;
 }
 
-export const isDamaged = ({ damage }: BackupRepositoryRecord, id: string): boolean =>
-  damage?.backups.some((known) => id.startsWith(known)) === true;
+export const isDamaged = ({ damage, incomplete = [] }: BackupRepositoryRecord, id: string): boolean =>
+  [...(damage?.backups ?? []), ...incomplete].some((known) => id.startsWith(known));
 
 /** Oldest first, also the damaged ones. */
 export const allBackups = async (restic: Restic, signal: AbortSignal): Promise<RepositoryBackup[]> =>
@@ -56,6 +56,10 @@ export class BackupCatalog {
     const projects = [...new Set(all.map(({ project }) => project))];
     // An administrator also reaches the backups of projects that are gone.
     const open = new Set(this.store.readNow((view) => projects.filter((one) => isAdministrator(caller) || isGiven(view, one, name))));
-    return { repository, restic, backups: all.filter((backup) => open.has(backup.project) && mayUseBackupsOf(caller, backup)) };
+    return {
+      repository,
+      restic,
+      backups: this.store.readNow((view) => all.filter((backup) => open.has(backup.project) && mayUseBackup(view, caller, backup))),
+    };
   }
 }

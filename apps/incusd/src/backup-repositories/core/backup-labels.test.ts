@@ -7,7 +7,8 @@ const SNAPSHOT = { id: 'a', time: '', size: 0, added: 0 };
 
 test('every name survives as a tag, and cannot pose as another field', () => {
   const random = new Seeded(29);
-  const name = (): string => Array.from({ length: random.below(6) }, () => random.pick([...',&=%+ "\n/é', 'incus-project=other'])).join('');
+  const name = (): string =>
+    Array.from({ length: random.below(6) }, () => random.pick([...Array.from(',&=%+ "\n/é'), 'incus-project=other'])).join('');
   for (let round = 0; round < 200; round++) {
     const subject = { type: 'custom', project: name(), name: name(), pool: name() } as const;
     const labels = labelsOf(subject, seriesOf({ ...subject, createdAt: '2026-01-01T00:00:00Z' }), 'm1');

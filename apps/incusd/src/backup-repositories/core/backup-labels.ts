@@ -23,7 +23,7 @@ export const asDraft = ({ host, tags }: SnapshotLabels): SnapshotLabels => ({
 });
 
 /** Undefined for a snapshot of another program. */
-export function backupOf({ id, tags, time, size, added }: ResticSnapshot): RepositoryBackup | undefined {
+export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot): RepositoryBackup | undefined {
   const fields = new URLSearchParams(tags.filter((tag) => tag.startsWith('incus-')).join('&'));
   const field = (key: string): string => fields.get(`incus-${key}`) ?? '';
   const type = TYPES.find((known) => known === field('type'));
@@ -34,6 +34,7 @@ export function backupOf({ id, tags, time, size, added }: ResticSnapshot): Repos
     project: field('project'),
     name: field('name'),
     pool: field('pool'),
+    series: host,
     location: field('member'),
     created_at: time,
     size,

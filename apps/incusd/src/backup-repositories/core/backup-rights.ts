@@ -6,7 +6,10 @@ import type { View } from '@incus/db/store/store.js';
 import { demand, may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { type ObjectRef, projectObject, SERVER } from '../../access/entitlements.js';
-import type { SubjectName } from './subjects.js';
+import { seriesOf, type SubjectName } from './subjects.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 
 export const isAdministrator = (caller: Caller): boolean => may(caller, 'can_edit', SERVER);
 
@@ -15,9 +18,18 @@ export function objectOf({ type, project, pool, name }: SubjectName): ObjectRef 
   return type === 'custom' ? { type: 'storage_volume', project, name: `${pool}/custom/${name}` } : { type: 'instance', project, name };
 }
 
-/** Backups outlive what they hold, so the right goes by its name. */
-export const mayUseBackupsOf = (caller: Caller, subject: SubjectName): boolean =>
-  subject.type === 'server' ? isAdministrator(caller) : may(caller, 'can_manage_backups', objectOf(subject));
+/**
+ * Backups outlive what they hold. A right on one object covers only that object's own backups: its holder could rename it to reach those
+ * of another that is gone.
+ */
+export function mayUseBackup(view: View, caller: Caller, backup: RepositoryBackup): boolean {
+  const { type, project, pool, name } = backup;
+  if (type === 'server') return isAdministrator(caller);
+  if (!may(caller, 'can_manage_backups', objectOf(backup))) return false;
+  if (may(caller, 'can_manage_backups', { ...objectOf(backup), name: '' })) return true;
+  const found = type === 'custom' ? findStorageVolume(view, { type, project, pool, name }) : findInstance(view, project, name);
+  return found !== undefined && seriesOf({ ...backup, createdAt: found.createdAt }) === backup.series;
+}
 
 /** @throws Fault `forbidden` */
 export const demandBackupsOf = (caller: Caller, subject: SubjectName): void =>

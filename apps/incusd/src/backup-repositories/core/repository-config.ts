@@ -5,7 +5,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { keepPolicyError } from '@incus/api/values/keep-policy.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { anything, type Check, inRange, isSize, optional } from '@incus/api/values/value-checks.js';
+import { anything, type Check, inRange, isSize, isUuid, optional } from '@incus/api/values/value-checks.js';
 import type { BackupRepositoryRecord } from '@incus/db/repositories/backup-repositories.repository.js';
 import type { RepositoryAccess } from '@incus/drivers/restic/restic.js';
 
@@ -17,6 +17,9 @@ const isCertificate: Check = (value) => {
   }
 };
 
+/** Marks the backups that this server or cluster has made. It expires no others, even of an instance that was restored from them. */
+export const WRITER_KEY = 'volatile.writer';
+
 const RULES: Readonly<Record<string, Check>> = {
   'limits.download': optional(isSize),
   'limits.jobs': optional(inRange(1, 32)),
@@ -27,6 +30,7 @@ const RULES: Readonly<Record<string, Check>> = {
   'ssh.known_hosts': anything,
   'tls.ca': optional(isCertificate),
   'verify.schedule': isBackupSchedule,
+  [WRITER_KEY]: optional(isUuid),
 };
 
 /** restic's variables for its back ends. Others, such as `RESTIC_PASSWORD_COMMAND` or `LD_PRELOAD`, would change what runs. */
@@ -76,6 +80,7 @@ export function accessOf({ name, url, config, secrets }: Omit<BackupRepositoryRe
   const { password = '', 'ssh.key': sshKey = '', ...variables } = secrets;
   return {
     ...{ name, url, password, sshKey, variables },
+    tags: config[WRITER_KEY] ? [`incus-writer=${config[WRITER_KEY]}`] : [],
     authority: config['tls.ca'] ?? '',
     knownHosts: config['ssh.known_hosts'] ?? '',
     uploadRate: parseByteSize(config['limits.upload'] ?? ''),

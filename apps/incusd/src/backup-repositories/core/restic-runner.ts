@@ -16,12 +16,15 @@ import { Slots } from './slots.js';
 /** To derive the key, each restic takes half a second of a core and 60 MB. */
 const QUERIES_AT_ONCE = 4;
 const QUERIES_WAITING_MAX = 32;
+/** Each has the repository's index in memory, for as long as its client or a lock makes it wait. */
+const LASTING_AT_ONCE = 8;
 
 /** Gives out restic for the repositories, with this member's directories and proxies. */
 @Injectable()
 export class ResticRunner {
   private program: ResticProgram | undefined;
   private readonly queries = new Slots(() => QUERIES_AT_ONCE);
+  private readonly lasting = new Slots(() => LASTING_AT_ONCE);
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -50,8 +53,17 @@ export class ResticRunner {
 
   /** For short commands that a client waits for. @throws Fault `unavailable` when too many wait */
   query<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    if (this.queries.waiting >= QUERIES_WAITING_MAX)
-      throw new Fault('unavailable', 'Too many requests are waiting for backup repositories. Try again later');
-    return this.queries.run(signal, work);
+    return admitted(this.queries, signal, work);
   }
+
+  /** As {@link query}, for downloads and deletions. */
+  last<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    return admitted(this.lasting, signal, work);
+  }
+}
+
+async function admitted<T>(slots: Slots, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  if (slots.waiting >= QUERIES_WAITING_MAX)
+    throw new Fault('unavailable', 'Too many requests are waiting for backup repositories. Try again later');
+  return slots.run(signal, work);
 }

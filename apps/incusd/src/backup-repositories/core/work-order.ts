@@ -36,6 +36,8 @@ export interface WorkOrder {
 export interface BackupOrder extends WorkOrder {
   /** Reads everything, not only what has changed. */
   readonly full: boolean;
-  /** When the previous attempt began, if it succeeded. */
+  /** The ID of the last backup. */
+  readonly parent: string | undefined;
+  /** When that began, unless an attempt has failed since. */
   readonly previousAt: string | undefined;
 }

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
-import { conflict, notFound, publicMessageOf } from '@incus/base/fault.js';
+import { conflict, Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
 import {
   type BackupJobRecord,
   type BackupJobState,
@@ -23,6 +23,13 @@ const INTERRUPTED = 'The daemon stopped, or lost contact with the cluster, befor
 /** A member that is silent for so long no longer holds its jobs. */
 const LOST_AFTER_MS = 300_000;
 const ERROR_LENGTH_MAX = 2000;
+
+/** The failure of a job that has reached its end: to repeat it at once would only find the same. */
+export class Findings extends Fault {
+  constructor(message: string) {
+    super('internal', message);
+  }
+}
 
 /** A job runs only under a claim in the database, so never on two members at once, whichever leads the cluster. */
 @Injectable()
@@ -58,27 +65,30 @@ export class JobClaims {
   /**
    * Runs `work` under the claim, and records how it ended. A cancelled run leaves no trace.
    * @param isWanted Judges the job's state in the transaction that claims it.
-   * @returns Undefined when it is not wanted. @throws Fault `conflict` while it runs already
+   * @param work Returns what else to record. @throws Fault `conflict` while it runs already
    */
-  async run<T>(
+  async run(
     job: Job,
     { signal, isWanted }: { readonly signal: AbortSignal; readonly isWanted?: (state: BackupJobState) => boolean },
-    work: (before: BackupJobState) => Promise<T>,
-  ): Promise<T | undefined> {
+    work: (before: BackupJobState) => Promise<Partial<BackupJobState>>,
+  ): Promise<void> {
     const key = textOf(keyOf(job));
     if (this.own.has(key)) throw running(job);
     this.own.add(key);
     try {
       const startedAt = this.now();
       const before = await this.claim(job, startedAt, isWanted);
-      if (before === undefined) return undefined;
+      if (before === undefined) return;
       const result = await work(before).catch(async (error: unknown) => {
         const failure = { failedAt: this.now(), error: publicMessageOf(error).slice(0, ERROR_LENGTH_MAX) };
-        await this.release(job, startedAt, signal.aborted ? {} : failure);
+        await this.release(
+          job,
+          startedAt,
+          signal.aborted ? {} : { ...failure, ...(error instanceof Findings ? { coveredUntil: startedAt } : {}) },
+        );
         throw error;
       });
-      await this.release(job, startedAt, { coveredUntil: startedAt, succeededAt: startedAt, failedAt: null, error: '' });
-      return result;
+      await this.release(job, startedAt, { coveredUntil: startedAt, succeededAt: startedAt, failedAt: null, error: '', ...result });
     } finally {
       this.own.delete(key);
     }

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { faultFrom } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { findBackupRepository, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import { changeIncomplete, findBackupRepository, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { readBack } from '@incus/drivers/restic/restore-volume.js';
-import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
+import { isReadable } from '@incus/drivers/restic/restore-volume.js';
+import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { hasDisk, SERVER_NAME, seriesOf, type Subject } from '../core/subjects.js';
@@ -30,10 +30,15 @@ export class BackupMaker {
 
   async make(subject: Subject | undefined, order: BackupOrder): Promise<RepositoryBackup> {
     const createdAt = new Date().toISOString();
-    const saved = await (subject === undefined
-      ? this.server.save(order)
-      : (hasDisk(subject) ? this.disks : this.files).save(subject, order));
-    if (order.repository.damage !== undefined) await this.prove(saved, order);
+    const { name: repository } = order.repository;
+    const saving = subject === undefined ? this.server.save(order) : (hasDisk(subject) ? this.disks : this.files).save(subject, order);
+    const saved = await saving.catch(async (error: unknown) => {
+      if (error instanceof IncompleteSnapshot)
+        await this.store.transaction(async (tx) => changeIncomplete(tx, repository, (ids) => [...ids, error.id]));
+      throw error;
+    });
+    // A verification may have found damage meanwhile.
+    if (this.store.readNow((view) => findBackupRepository(view, repository))?.damage !== undefined) await this.prove(saved, order);
     const { type, project, name, pool } = subject ?? SERVER_NAME;
     return {
       id: saved.id,
@@ -41,6 +46,7 @@ export class BackupMaker {
       project,
       name,
       pool,
+      series: this.series(subject),
       location: this.thisMember.name,
       created_at: createdAt,
       size: saved.size,
@@ -51,14 +57,11 @@ export class BackupMaker {
   /** restic does not store again what its index has, so a new backup may consist of damaged data. */
   private async prove({ id }: SavedSnapshot, { repository, restic, progress, signal }: BackupOrder): Promise<void> {
     progress.say('Reading the backup back, because the repository is damaged');
-    try {
-      await readBack(restic, id, signal);
-    } catch (error) {
-      await this.store.transaction(async (tx) => {
-        const damage = findBackupRepository(tx, repository.name)?.damage;
-        if (damage !== undefined) setRepositoryDamage(tx, repository.id, { ...damage, backups: [...damage.backups, id] });
-      });
-      throw faultFrom(`The new backup cannot be read. Run "incus backup verify ${repository.name} --repair"`, error);
-    }
+    if (await isReadable(restic, id, signal)) return;
+    await this.store.transaction(async (tx) => {
+      const damage = findBackupRepository(tx, repository.name)?.damage;
+      if (damage !== undefined) setRepositoryDamage(tx, repository.id, { ...damage, backups: [...damage.backups, id] });
+    });
+    throw new Fault('internal', `The new backup cannot be read. Run "incus backup verify ${repository.name} --repair"`);
   }
 }

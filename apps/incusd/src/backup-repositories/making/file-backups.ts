@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { isFalse } from '@incus/api/values/go-text.js';
-import { hasChangedLittle } from '@incus/drivers/restic/changed-files.js';
-import { type FilesOrder, type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
+import { cleanMappedPages, hasChangedLittle, markChangedFiles } from '@incus/drivers/restic/changed-files.js';
+import { type FilesOrder, MissingParent, type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { refOf } from '../../storage/volume-names.js';
 import { asDraft } from '../core/backup-labels.js';
@@ -13,10 +13,10 @@ import { SubjectHolds } from './subject-holds.js';
 
 /** With fewer changes, a pass ahead of the frozen one would hardly shorten the freeze. */
 const LITTLE_BYTES = 32 * 1024 ** 2;
-const SHORT_FREEZE_MS = 10_000;
+const SHORT_HOLD_MS = 10_000;
 const FREEZE_MS_MAX = 300_000;
 
-class FrozenTooLong extends Fault {
+class HeldTooLong extends Fault {
   constructor(limitMs: number) {
     super(
       'unavailable',
@@ -52,7 +52,7 @@ export class FileBackups {
     });
     if (capture === undefined) throw new Fault('internal', 'The pool made no snapshot');
     try {
-      return await saveFiles(order.restic, { ...filesOrder(described, order), directory: capture.path, source: 'still' });
+      return await saveOrBeginAnew(order, { ...filesOrder(described, order), directory: capture.path, source: 'still' });
     } finally {
       await capture.release();
     }
@@ -61,40 +61,77 @@ export class FileBackups {
   /** A snapshot would be a whole copy. So a draft takes the data while the guest runs, and the backup only what has changed since. */
   private async inPlace(described: Description, order: BackupOrder): Promise<SavedSnapshot> {
     const common = filesOrder(described, order);
-    const { previousAt, full, signal } = order;
-    if (!full && previousAt !== undefined && (await hasChangedLittle(common.directory, new Date(previousAt), LITTLE_BYTES, signal))) {
+    const { directory } = common;
+    const { previousAt, parent, full, signal } = order;
+    if (
+      !full &&
+      parent !== undefined &&
+      previousAt !== undefined &&
+      (await hasChangedLittle(directory, new Date(previousAt), LITTLE_BYTES, signal))
+    ) {
       try {
-        return await this.held(described.subject, order, SHORT_FREEZE_MS);
+        return await this.held(described.subject, order, undefined);
       } catch (error) {
-        if (!(error instanceof FrozenTooLong)) throw error;
+        if (!(error instanceof HeldTooLong || error instanceof MissingParent)) throw error;
       }
     }
-    const draft = await saveFiles(order.restic, { ...common, labels: asDraft(common.labels), source: 'changing' });
-    const saved = await this.held(described.subject, { ...order, full: false }, FREEZE_MS_MAX);
+    const draftAt = new Date();
+    if (this.freezes(described)) await cleanMappedPages(directory, signal);
+    const draft = await saveOrBeginAnew(order, { ...common, labels: asDraft(common.labels), source: 'changing' });
+    const saved = await this.held(described.subject, { ...order, full: false, parent: draft.id }, draftAt);
     return { ...saved, added: saved.added + draft.added };
   }
 
-  private held(subject: Subject, order: BackupOrder, limitMs: number): Promise<SavedSnapshot> {
+  /** @param draftAt When the draft began that this pass builds on. Undefined: it is only a short try without one. */
+  private async held(subject: Subject, order: BackupOrder, draftAt: Date | undefined): Promise<SavedSnapshot> {
     const described = this.descriptions.of(subject);
-    const { here, areElsewhere } = this.holds.writers(described.subject);
+    const common = filesOrder(described, order);
     const late = new AbortController();
+    const signal = AbortSignal.any([order.signal, late.signal]);
     // Nothing is held while restic waits for a lock.
     const around = (attempt: () => Promise<void>): Promise<void> =>
       this.holds.inTurn(subject, async () => {
         const now = this.descriptions.of(subject);
-        if (!quiesces(described) || this.holds.writers(now.subject).here.length === 0) return attempt();
-        const timer = setTimeout(() => late.abort(new FrozenTooLong(limitMs)), limitMs);
-        await this.holds.frozen(order.caller, now.subject, attempt).finally(() => clearTimeout(timer));
+        const freezes = this.freezes(now);
+        const limitMs = draftAt === undefined ? SHORT_HOLD_MS : freezes ? FREEZE_MS_MAX : undefined;
+        const timer = limitMs === undefined ? undefined : setTimeout(() => late.abort(new HeldTooLong(limitMs)), limitMs);
+        const work = async (): Promise<void> => {
+          if (freezes) await cleanMappedPages(common.directory, signal);
+          if (draftAt !== undefined && quiesces(now)) await markChangedFiles(common.directory, draftAt, signal);
+          await attempt();
+        };
+        try {
+          await (freezes ? this.holds.frozen(order.caller, now.subject, work) : work());
+        } catch (error) {
+          throw late.signal.aborted ? late.signal.reason : error;
+        } finally {
+          clearTimeout(timer);
+        }
       });
-    const source = areElsewhere || !quiesces(described) ? 'changing' : here.length > 0 ? 'frozen' : 'still';
-    const signal = AbortSignal.any([order.signal, late.signal]);
-    return saveFiles(order.restic, { ...filesOrder(described, order), source, around, signal });
+    const mayChange = this.holds.writers(described.subject).areElsewhere || !quiesces(described);
+    const source = mayChange ? 'changing' : this.freezes(described) ? 'frozen' : 'still';
+    // Most of the flush happens before the freeze.
+    if (source === 'frozen') await cleanMappedPages(common.directory, signal);
+    return saveFiles(order.restic, { ...common, source, around, signal });
+  }
+
+  private freezes(described: Description): boolean {
+    return quiesces(described) && this.holds.writers(described.subject).here.length > 0;
   }
 }
 
+const saveOrBeginAnew = ({ restic }: BackupOrder, files: FilesOrder): Promise<SavedSnapshot> =>
+  saveFiles(restic, files).catch((error: unknown) => {
+    if (!(error instanceof MissingParent)) throw error;
+    return saveFiles(restic, { ...files, parent: undefined });
+  });
+
 export const quiesces = ({ subject }: Pick<Description, 'subject'>): boolean => !isFalse(subject.config['backups.quiesce']);
 
-const filesOrder = ({ pool, volume, labels, index }: Description, { full, progress, signal }: BackupOrder): Omit<FilesOrder, 'source'> => ({
+const filesOrder = (
+  { pool, volume, labels, index }: Description,
+  { full, parent, progress, signal }: BackupOrder,
+): Omit<FilesOrder, 'source'> => ({
   directory: pool.driver.volumes.path(pool.spec, refOf(volume)),
-  ...{ labels, index, full, signal, onProgress: progress.step('Backing up files'), onLocked: progress.onLocked },
+  ...{ labels, index, full, parent, signal, onProgress: progress.step('Backing up files'), onLocked: progress.onLocked },
 });

@@ -12,6 +12,7 @@ import type { WorkOrder } from '../core/work-order.js';
 import { BackupMaker } from '../making/backup-maker.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
 import { listJobPlans } from '../jobs/job-plans.js';
+import { changeIncomplete, findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
 
 /** Removes the backups that `backups.keep` does not keep, and frees their space. Those of objects that are gone stay. */
 @Injectable()
@@ -28,6 +29,12 @@ export class RepositoryPruner {
       throw conflict(`${restic.shown} is damaged. Run "incus backup verify ${repository.name} --repair" first`);
     const run = { signal, onLocked: progress.onLocked };
     progress.say('Removing expired backups');
+    const { incomplete = [] } = this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? {};
+    await forgetSnapshots(restic, incomplete, run);
+    if (incomplete.length > 0)
+      await this.store.transaction(async (tx) =>
+        changeIncomplete(tx, repository.name, (ids) => ids.filter((id) => !incomplete.includes(id))),
+      );
     const backups = await listSnapshots(restic, [BACKUP_TAG], signal);
     const latest = new Map(backups.map(({ host, time }) => [host, time]));
     for (const [policy, series] of await this.seriesByPolicy(repository)) {

@@ -1,20 +1,21 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
+import { notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { BackupCheck, BackupRepositoryVerifyPost, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type RepositoryDamage, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import { findBackupRepository, type RepositoryDamage, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
-import { checkRepository, type Damage, dropDamagedData, salvage } from '@incus/drivers/restic/restic-upkeep.js';
-import { readBack } from '@incus/drivers/restic/restore-volume.js';
+import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
+import { checkRepository, type Damage, dropDamagedData, forgetSnapshots, salvage } from '@incus/drivers/restic/restic-upkeep.js';
+import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { allBackups } from '../core/backup-catalog.js';
-import { BACKUP_TAG, DAMAGED_TAG } from '../core/backup-labels.js';
+import { allBackups, isDamaged } from '../core/backup-catalog.js';
+import { BACKUP_TAG, DAMAGED_TAG, DRAFT_TAG } from '../core/backup-labels.js';
 import { shownName } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { TrialRestores } from '../restoring/trial-restores.js';
 import { SourceChecks } from './source-checks.js';
+import { Findings } from '../jobs/job-claims.js';
 
 type Report = (check: BackupCheck) => void;
 
@@ -41,7 +42,7 @@ export class RepositoryVerifier {
     }
     const failed = checks.filter(({ error }) => error !== '');
     if (failed[0] !== undefined)
-      throw new Fault('internal', `${failed.length} of ${checks.length} checks failed, first ${failed[0].subject}: ${failed[0].error}`);
+      throw new Findings(`${failed.length} of ${checks.length} checks failed, first ${failed[0].subject}: ${failed[0].error}`);
   }
 
   private async checkData(repairs: boolean, order: WorkOrder, report: Report): Promise<void> {
@@ -53,10 +54,16 @@ export class RepositoryVerifier {
     let note = '';
     if (damage !== undefined) {
       // At once: the search below takes long, and new backups must not build on damaged data meanwhile.
-      await this.record(order, { text: damage.text, backups: repository.damage?.backups ?? [] });
+      await this.record(order, { text: damage.text, backups: [] });
       if (repairs) await dropDamagedData(restic, damage, run);
       const lost = await this.unreadable(damage, order, repairs, report);
       if (repairs) {
+        const drafts = await listSnapshots(restic, [DRAFT_TAG], signal);
+        await forgetSnapshots(
+          restic,
+          drafts.map(({ id }) => id),
+          run,
+        );
         await salvage(restic, lost, { from: BACKUP_TAG, to: DAMAGED_TAG }, run);
         note = `Repaired: ${damage.text}`;
         damage = await checkRepository(restic, run);
@@ -74,13 +81,11 @@ export class RepositoryVerifier {
     const lost: string[] = [];
     for (const [index, backup] of backups.entries()) {
       progress.step('Looking for damaged backups')(index, backups.length);
-      await readBack(restic, backup.id, signal).catch((error: unknown) => {
-        if (!failedBy(error, 'other')) throw error;
-        lost.push(backup.id);
-        const subject = `${shownName(backup)} of ${backup.created_at} (${backup.id.slice(0, 8)})`;
-        const removed = { error: '', note: `It cannot be read. What is left of it has the tag ${DAMAGED_TAG} in restic` };
-        report({ kind: 'backup', subject, ...(repairs ? removed : { error: 'It cannot be read, and is no longer listed', note: '' }) });
-      });
+      if (await isReadable(restic, backup.id, signal)) continue;
+      lost.push(backup.id);
+      const subject = `${shownName(backup)} of ${backup.created_at} (${backup.id.slice(0, 8)})`;
+      const removed = { error: '', note: `It cannot be read. What is left of it has the tag ${DAMAGED_TAG} in restic` };
+      report({ kind: 'backup', subject, ...(repairs ? removed : { error: 'It cannot be read, and is no longer listed', note: '' }) });
     }
     await this.record(order, { text, backups: lost });
     return lost;
@@ -90,7 +95,12 @@ export class RepositoryVerifier {
     const { repository, restic, signal } = order;
     const latest = new Map<string, RepositoryBackup>();
     for (const backup of await allBackups(restic, signal))
-      if (backup.project === caller.project && backup.type !== 'custom' && [backup.name, ''].includes(name))
+      if (
+        backup.project === caller.project &&
+        !isDamaged(repository, backup.id) &&
+        backup.type !== 'custom' &&
+        [backup.name, ''].includes(name)
+      )
         latest.set(backup.name, backup);
     if (latest.size === 0)
       throw notFound(`${restic.shown} has no backup of ${name === '' ? 'an instance' : quote(name)} in project ${quote(caller.project)}`);
@@ -101,7 +111,11 @@ export class RepositoryVerifier {
     }
   }
 
+  /** Backups stay on record until the repository is sound: a job may have added one meanwhile. */
   private record({ repository }: WorkOrder, damage: RepositoryDamage | undefined): Promise<void> {
-    return this.store.transaction(async (tx) => setRepositoryDamage(tx, repository.id, damage));
+    return this.store.transaction(async (tx) => {
+      const known = findBackupRepository(tx, repository.name)?.damage?.backups ?? [];
+      setRepositoryDamage(tx, repository.id, damage && { text: damage.text, backups: [...new Set([...known, ...damage.backups])] });
+    });
   }
 }

@@ -6,10 +6,11 @@ import { Settings } from '../../config/settings.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { type StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
-import { LocalStoreOf } from '../../store.port.js';
-import { lostPoolProblems, problemsHere, roomProblems } from './join-problems.js';
+import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { backupProblems, lostPoolProblems, problemsHere, roomProblems } from './join-problems.js';
 import { whileListening, wordsFor } from './reachability.js';
 import { busyProblems, type JoinAttempt } from './join-attempt.js';
+import type { Store } from '@incus/db/store/store.js';
 
 /** Includes the member's attempt to reach this server, which may time out. */
 const EXAMINE_MS = 20_000;
@@ -18,6 +19,7 @@ const EXAMINE_MS = 20_000;
 @Injectable()
 export class JoinExamination {
   constructor(
+    @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
     @Settings private readonly settings: Settings,
     @Inject(HttpsListener) private readonly https: HttpsListener,
@@ -37,6 +39,7 @@ export class JoinExamination {
       ...examination.problems,
       ...busyProblems(this.operations, operation),
       ...notListening,
+      ...this.store.readNow(backupProblems),
       ...(await roomProblems(this.settings.paths.databases, examination)),
       ...lostPoolProblems(this.settings.paths, examination, own),
       ...(await problemsHere(examination, application.isWitness ? [] : (put.member_config ?? []), own, this.drivers)),

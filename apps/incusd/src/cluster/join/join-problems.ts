@@ -9,6 +9,8 @@ import type { Paths } from '../../config/settings.js';
 import type { Examination } from '../../member/joining-messages.js';
 import type { OwnParts } from './own-parts.js';
 import { whyUnreachable } from './reachability.js';
+import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { View } from '@incus/db/store/store.js';
 
 /** The initial size of the cluster log. The database and one snapshot of it need space, too. */
 const LOG_BYTES = 64 * 1024 * 1024;
@@ -114,3 +116,10 @@ async function unreachableMembers(members: Examination['members']): Promise<stri
   );
   return problems.flat();
 }
+
+/** The server would lose its repositories with their passwords, and with its profiles perhaps every schedule. */
+export const backupProblems = (view: View): string[] =>
+  listBackupRepositories(view).map(
+    ({ name }) =>
+      `This server has the backup repository "${name}", which a join would forget: delete it here, which keeps its data, and after the join add it to the cluster and set the backups.* keys again`,
+  );

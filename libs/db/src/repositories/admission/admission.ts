@@ -15,7 +15,6 @@ import type { Change, JudgedInstance } from './judged.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
 import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
 import { refuseWitness } from '../witnesses.js';
-import { refuseNewerKeys } from './newer-keys.js';
 import { requireReplicationAllowed } from './replication-rules.js';
 
 /** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
@@ -78,7 +77,6 @@ export function admitVolume(view: View, after: JudgedVolume, before?: StorageVol
   const known = before?.project === after.project ? before : undefined;
   requireShortLists([after.config], [before?.config ?? {}]);
   requireVolumeOptions(view, after, known?.config);
-  refuseNewerKeys(view, after.config);
   if (after.type !== 'custom') return;
   requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, { volume: { before: known, after } });
   if (isExclusive(after)) requireOneHolder(view, after, known);
