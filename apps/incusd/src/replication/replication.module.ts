@@ -12,6 +12,7 @@ import { Promotion } from './holding/promotion.js';
 import { ReplicasReconciler } from './holding/replicas.reconciler.js';
 import { RescueSender } from './holding/rescue-sender.js';
 import { RoleChanges } from './holding/role-changes.js';
+import { StrayVolumes } from './holding/stray-volumes.js';
 import { CopyMoves } from './moving/copy-moves.js';
 import { Handover } from './moving/handover.js';
 import { ShortStop } from './moving/short-stop.js';
@@ -39,6 +40,7 @@ import { ReplicationScheduler } from './sending/replication-scheduler.js';
     Promotion,
     ReplicasReconciler,
     RescueSender,
+    StrayVolumes,
     RoleChanges,
     CopyMoves,
     Handover,

@@ -10,6 +10,8 @@ import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/s
 import { parseByteSize } from '@incus/api/values/units.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
 import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
+import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { divergedReplicasIn } from '@incus/db/repositories/replicas.repository.js';
 import {
   deleteStoragePool,
   findStoragePool,
@@ -178,6 +180,11 @@ export class StoragePoolsService {
       const pool = await this.store.transaction(async (tx) => {
         const found = getStoragePool(tx, this.mounts.memberId(tx), name);
         if (storagePoolUsers(tx, found).some((user) => user.path[0] !== 'images')) throw invalid('The storage pool is currently in use');
+        const [unsaved] = divergedReplicasIn(tx, name);
+        if (unsaved !== undefined)
+          throw invalid(
+            `Cluster member ${quote(findNodeById(tx, unsaved.nodeId)?.name ?? '')} has data from a failover in the storage pool that is not saved yet. Wait until the member has saved it, or remove the member with --force`,
+          );
         await setStoragePoolStatus(tx, found.id, 'Errored');
         return found;
       });

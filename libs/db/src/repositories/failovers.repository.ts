@@ -1,13 +1,25 @@
 /** The transactions that make a copy the instance. See `docs/decisions/0041-replication.md`. */
 import { conflict } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../store/store.js';
+import { volumeDisks, volumeNameOf } from './admission/volume-claims.js';
+import { replaceDevices } from './config-rows.js';
 import { deleteInstanceSnapshot, findInstanceSnapshot } from './instance-snapshots.repository.js';
-import { setInstanceStateful } from './instances.repository.js';
+import { type InstanceRecord, setInstanceStateful } from './instances.repository.js';
 import { type FenceRecord, findLeaseMs, takeInstance } from './nodes-leases.repository.js';
 import { findNodeById } from './nodes.repository.js';
 import { changeReplica, findReplica, hasReplicaTable, insertReplica, setReplicaOrigin } from './replicas.repository.js';
-import { type CompleteCopy, completeCopies, copiedPart, type ReplicationPlan, volumeObstacle } from './replication-plans.js';
+import {
+  type CompleteCopy,
+  completeCopies,
+  copiedPart,
+  type PlannedVolume,
+  type ReplicationPlan,
+  volumeObstacle,
+} from './replication-plans.js';
+import { findStorageVolume } from './storage-volume-rows.js';
 import { deleteVolumeSnapshot } from './storage-volume-snapshots.repository.js';
+import { findVolumeById } from './storage-volumes.repository.js';
 
 export interface FailoverRecord {
   readonly at: string;
@@ -37,16 +49,61 @@ export interface Switch {
 export async function failOver(tx: Tx, fence: FenceRecord, change: Switch): Promise<FailoverRecord> {
   takeInstance(tx, fence, change.plan.instance.id, change.toNodeId);
   const stoppedByMs = Date.parse(fence.fencedAt) + (findLeaseMs(tx, fence.nodeId) ?? 0);
-  return takeCopy(tx, change, Math.min(stoppedByMs, Date.parse(change.at)));
+  return takeCopy(tx, change, requireCopy(tx, change), Math.min(stoppedByMs, Date.parse(change.at)));
 }
 
-/** For a member that the same transaction removes from the cluster. No fence is needed, because nothing starts the instance. */
-export function inheritCopy(tx: Tx, change: Switch): Promise<FailoverRecord> {
-  const { instance, volumes } = change.plan;
+/** What is left of an instance when its member is gone for good. */
+export interface Inheritance {
+  readonly copy: CompleteCopy;
+  /** Custom volumes that the copy lacks, or that have gone with a different instance. */
+  readonly missing: readonly PlannedVolume[];
+}
+
+/**
+ * The copy that has the root volume and most of the others, and of those the newest.
+ * @throws Fault `conflict` when a volume of the same name is in the way of every such copy
+ */
+export function findInheritance(view: View, plan: ReplicationPlan): Inheritance | undefined {
+  const { instance, volumes } = plan;
+  const isLeft = ({ id }: PlannedVolume): boolean => findVolumeById(view, id)?.nodeId === instance.nodeId;
+  const candidates = completeCopies({ ...plan, volumes: volumes.slice(0, 1) })
+    .map((copy) => {
+      const has = (volume: PlannedVolume): boolean => copy.volumes.some(({ id, pool }) => id === volume.id && pool === volume.pool);
+      const custom = volumes.slice(1);
+      const missing = custom.filter((volume) => !has(volume) || !isLeft(volume));
+      const clash = custom.find((one) => !missing.includes(one) && findStorageVolume(view, { ...one, nodeId: copy.nodeId }) !== undefined);
+      return { copy, missing, clash };
+    })
+    .sort((a, b) => a.missing.length - b.missing.length);
+  const best = candidates.find(({ clash }) => clash === undefined) ?? candidates[0];
+  if (best?.clash === undefined) return best;
+  throw conflict(
+    `Instance ${quote(instance.name)} in project ${quote(instance.project)} cannot go to its copy on ${quote(findNodeById(view, best.copy.nodeId)?.name ?? '')}, which has a volume ${quote(best.clash.name)} of its own in pool ${quote(best.clash.pool)}. Rename that volume`,
+  );
+}
+
+/**
+ * For a member that the same transaction removes from the cluster. No fence is needed, because nothing starts the instance. It loses the
+ * disks of the missing volumes.
+ */
+export function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, missing }: Inheritance): Promise<FailoverRecord> {
+  const { instance } = given.plan;
+  const volumes = given.plan.volumes.filter((volume) => !missing.includes(volume));
+  const change = { ...given, plan: { ...given.plan, volumes }, toNodeId: copy.nodeId };
+  if (missing.length > 0) dropDisks(tx, instance, missing);
   tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instance.id);
   tx.run('UPDATE instances SET node_id = ? WHERE id = ?', change.toNodeId, instance.id);
   tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', change.toNodeId, volumes[0]?.id ?? null);
-  return takeCopy(tx, change, Date.parse(change.at));
+  return takeCopy(tx, change, copy, Date.parse(change.at));
+}
+
+/** A device of type `none` takes the place of each, because a profile may have the disk as well. */
+function dropDisks(tx: Tx, { id, devices, expandedDevices }: InstanceRecord, volumes: readonly PlannedVolume[]): void {
+  const masks = volumeDisks(expandedDevices)
+    .filter(([, disk]) => volumes.some(({ pool, name }) => pool === disk['pool'] && name === volumeNameOf(disk)))
+    .map(([name]) => [name, { type: 'none' }] as const);
+  const owner = { prefix: 'instances', owner: 'instance_id', deviceColumn: 'instance_device_id', id } as const;
+  replaceDevices(tx, owner, { ...devices, ...Object.fromEntries(masks) });
 }
 
 /**
@@ -60,9 +117,8 @@ export function handOverCopy(tx: Tx, change: Switch, mark: string): void {
   turnDirection(tx, change, copy, 'departed');
 }
 
-async function takeCopy(tx: Tx, change: Switch, stoppedByMs: number): Promise<FailoverRecord> {
+async function takeCopy(tx: Tx, change: Switch, copy: CompleteCopy, stoppedByMs: number): Promise<FailoverRecord> {
   const { instance } = change.plan;
-  const copy = requireCopy(tx, change);
   const missing = missingSnapshots(change.plan, copy);
   for (const { volume, id, name } of missing) {
     await deleteVolumeSnapshot(tx, id);
@@ -99,7 +155,8 @@ function turnDirection(tx: Tx, { plan, key, at: since }: Switch, copy: CompleteC
   const { id: instanceId, nodeId } = plan.instance;
   for (const { id } of plan.volumes.filter(({ type }) => type === 'custom'))
     tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', copy.nodeId, id);
-  changeReplica(tx, copy, { state: 'promoting', since });
+  const taken = copy.volumes.filter(({ id }) => plan.volumes.some((volume) => volume.id === id));
+  changeReplica(tx, copy, { state: 'promoting', since, volumes: taken });
   if (findReplica(tx, instanceId, nodeId) === undefined) insertReplica(tx, { instanceId, nodeId, key, since });
   if (!plan.isListed) setReplicaOrigin(tx, instanceId, nodeId);
   const [former, takenAt] = [findReplica(tx, instanceId, nodeId), state === 'departed' ? copy.takenAt : undefined];

@@ -6,11 +6,11 @@ import { AT, insertReplicated, joinServer, KEY } from '../../../../test/fixtures
 import { openStore } from '../../../../test/fixtures/store.js';
 import type { Store, Tx } from '../store/store.js';
 import { insertClusterGroup } from './cluster-groups.repository.js';
-import { failOver, handOverCopy } from './failovers.repository.js';
+import { failOver, findInheritance, handOverCopy, type Inheritance, inheritCopy } from './failovers.repository.js';
 import { getInstance, insertInstance, updateInstance } from './instances.repository.js';
 import { liftFence, putFence, putLease } from './nodes-leases.repository.js';
-import { renameNode } from './nodes.repository.js';
-import { callOffCommits, commitCopy, findReplica, type ReplicaRecord } from './replicas.repository.js';
+import { isNodeInUse, renameNode, UNSAVED_DATA } from './nodes.repository.js';
+import { callOffCommits, commitCopy, divergedReplicasIn, findReplica, type ReplicaRecord } from './replicas.repository.js';
 import { completeCopies, copiedPart, planReplication, type ReplicationPlan } from './replication-plans.js';
 import { insertVolumeSnapshot } from './storage-volume-snapshots.repository.js';
 import { insertStorageVolume } from './storage-volumes.repository.js';
@@ -124,6 +124,34 @@ scenario('a volume does not replace one of the same name', async (tx) => {
   copy(tx);
   await customVolume(tx, 'data', rows.b);
   await expect(failOver(tx, fenceA(tx), toB(tx))).rejects.toThrow('has a volume "data" of its own');
+});
+
+scenario('data that is not saved after a failover is a use of its member and its pool', async (tx) => {
+  copy(tx);
+  expect([isNodeInUse(tx, rows.b), divergedReplicasIn(tx, 'pool')]).toEqual([undefined, []]);
+  await failOver(tx, fenceA(tx), toB(tx));
+  expect([isNodeInUse(tx, rows.a), divergedReplicasIn(tx, 'pool')]).toMatchObject([UNSAVED_DATA, [{ nodeId: rows.a }]]);
+});
+
+scenario('a copy is inherited without the volume that it lacks, and with one that a second instance has', async (tx) => {
+  copy(tx);
+  const { instance } = planOf(tx);
+  await insertInstance(tx, { ...instance, project: { id: 1, name: 'default' }, profileProject: 'default', name: 'other' });
+  await customVolume(tx, 'more', rows.a);
+  const more = { type: 'disk', pool: 'pool', source: 'more', path: '/more' };
+  await updateInstance(tx, rows.id, 'default', { ...instance, devices: { ...instance.devices, more } });
+  const change = toB(tx);
+  await inheritCopy(tx, change, findInheritance(tx, change.plan) as Inheritance);
+  expect(planOf(tx)).toMatchObject({
+    instance: { location: 'b', devices: { more: { type: 'none' }, data: { source: 'data' } } },
+    volumes: [{ location: 'b' }, { location: 'b', name: 'data' }],
+  });
+});
+
+scenario('a copy is not inherited while a volume of the same name is in the way', async (tx) => {
+  copy(tx);
+  await customVolume(tx, 'data', rows.b);
+  expect(() => findInheritance(tx, planOf(tx))).toThrow(/Instance "web" .* Rename that volume/);
 });
 
 scenario('a move loses no snapshot', async (tx) => {

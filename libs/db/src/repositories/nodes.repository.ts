@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { remembered } from '../store/remembered.js';
 import type { Tx, View } from '../store/store.js';
 import { isWitness, refuseWitness, WITNESS_ROLE_NUMBER } from './witnesses.js';
+import { replicasOn } from './replicas.repository.js';
 import { renameInReplication } from './replication-names.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
@@ -302,12 +303,15 @@ function failureDomain(tx: Tx, name: string): number | null {
 export const ONLY_ON_NODE =
   'SELECT image_id FROM images_nodes a WHERE node_id = ? AND NOT EXISTS (SELECT 1 FROM images_nodes b WHERE b.image_id = a.image_id AND b.node_id <> a.node_id)';
 
+export const UNSAVED_DATA = 'data from a failover or a move that is not saved yet';
+
 /** What keeps a member from being removed without force. */
 export function isNodeInUse(view: View, id: number): string | undefined {
   const has = (sql: string): boolean => view.get(sql, id) !== undefined;
   if (has('SELECT 1 FROM instances WHERE node_id = ?')) return 'instances';
   if (has(ONLY_ON_NODE)) return 'images';
   if (has('SELECT 1 FROM storage_volumes WHERE type = 2 AND node_id = ?')) return 'custom volumes';
+  if (replicasOn(view, id).some(({ state }) => state !== 'copy')) return UNSAVED_DATA;
   return undefined;
 }
 

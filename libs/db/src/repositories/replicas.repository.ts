@@ -77,6 +77,10 @@ export const findReplica = (view: View, instanceId: number, nodeId: number): Rep
 export const unsettledReplicasOn = (view: View, nodeId: number): ReplicaRecord[] =>
   select(view, "node_id = ? AND (state <> 'copy' OR NOT EXISTS (SELECT 1 FROM instances i WHERE i.id = replicas.instance_id))", nodeId);
 
+/** The rows of members that have data in the pool which is not yet saved after a failover. */
+export const divergedReplicasIn = (view: View, pool: string): ReplicaRecord[] =>
+  select(view, "state = 'diverged'").filter(({ volumes }) => volumes.some((volume) => volume.pool === pool));
+
 /** Whether these volumes, which the instance has left on the member, are replication's to deal with. */
 export const isLeftToReplication = (
   view: View,

@@ -4,7 +4,15 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
-import { deleteNode, getNode, isNodeInUse, listNodes, listServers, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import {
+  deleteNode,
+  getNode,
+  isNodeInUse,
+  listNodes,
+  listServers,
+  type NodeRecord,
+  UNSAVED_DATA,
+} from '@incus/db/repositories/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { isWitness } from '@incus/db/repositories/witnesses.js';
@@ -19,7 +27,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { removalNotices } from './settings-notices.js';
 import { heirsOf } from '../log/voter-choice.js';
 import { voterDomainOf } from '../log/witness-roles.js';
-import { inheritCopies } from './inherited-copies.js';
+import { inheritCopies, requireInheritable } from './inherited-copies.js';
 
 /** Deadline for all membership changes of one removal. */
 const MEMBERSHIP_MS = 15_000;
@@ -49,8 +57,10 @@ export class MemberRemoval {
     const node = await this.store.read((view) => {
       const found = getNode(view, name);
       const uses = isNodeInUse(view, found.id);
+      const advice = uses === UNSAVED_DATA ? 'Wait until "incus replication list" no longer shows it as DIVERGED' : 'Move or delete them';
       if (uses !== undefined && !force)
-        throw invalid(`Cluster member "${name}" cannot be removed: it still has ${uses}. Move or delete them, or use --force`);
+        throw invalid(`Cluster member "${name}" cannot be removed: it still has ${uses}. ${advice}, or use --force`);
+      requireInheritable(view, found);
       if (listNodes(view).length === 1) throw invalid('Cannot remove the last member of the cluster');
       if (listServers(view).every(({ id }) => id === found.id) && listNodes(view).some(isWitness))
         throw invalid(`Cannot remove ${quote(name)}: only witnesses would remain. Add another server, or remove the witnesses first`);

@@ -5,6 +5,9 @@ export const lostSeconds = ({ lostMs }: FailoverRecord): number => Math.ceil(los
 
 export function failoverMessage(failover: FailoverRecord): string {
   const { from, to, takenAt, dropped } = failover;
-  const snapshots = dropped.length === 0 ? '' : `, and the snapshots ${dropped.map((name) => quote(name)).join(', ')}`;
+  const snapshots =
+    dropped.length === 0
+      ? ''
+      : `. The snapshots ${dropped.map((name) => quote(name)).join(', ')} were not copied and are deleted, also on ${quote(from)} when it returns`;
   return `Failed over from ${quote(from)} to the copy of ${takenAt} on ${quote(to)}. It lacks at most ${lostSeconds(failover)} s of changes${snapshots}`;
 }

@@ -11,6 +11,7 @@ import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
+import { specOf } from '../../storage/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { failoverMessage } from '../core/failover-message.js';
@@ -32,25 +33,24 @@ export class Promotion {
   /** Must be called inside the turns of the instance and of the row. */
   async run(row: ReplicaRecord): Promise<void> {
     const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
-    if (instance?.nodeId === row.nodeId) {
-      for (const { id } of row.volumes) {
-        const volume = this.store.readNow((view) => findVolumeById(view, id));
-        // A volume that was detached after the last update has stayed with the former member.
-        if (volume?.nodeId === row.nodeId) await this.promote(row, volume, instance);
-      }
-      this.volumes.link(rootVolumeOf(instance));
+    // Also without the instance: its custom volumes outlive it.
+    for (const { id } of row.volumes) {
+      const volume = this.store.readNow((view) => findVolumeById(view, id));
+      // A volume that was detached after the last update has stayed with the former member.
+      if (volume?.nodeId === row.nodeId) await this.promote(row, volume, instance);
     }
+    if (instance?.nodeId === row.nodeId) this.volumes.link(rootVolumeOf(instance));
     await this.turns.commit(row.id, (tx) => changeReplica(tx, row, { ...NO_COPY, state: 'copy' }));
     if (instance !== undefined) this.warn(row, instance);
   }
 
-  private async promote({ key, mark }: ReplicaRecord, volume: StorageVolumeRecord, instance: InstanceRecord): Promise<void> {
+  private async promote({ key, mark }: ReplicaRecord, volume: StorageVolumeRecord, instance: InstanceRecord | undefined): Promise<void> {
     const trees = new VolumeTrees(this.mounts.usable(volume.pool), key, volume);
     const { replicas, pool, live } = trees;
     const tree = await trees.find(mark);
     if (!(await trees.isLiveHere())) {
       if (tree === undefined) throw new Fault('internal', `The copy of volume "${volume.name}" is missing in pool "${volume.pool}"`);
-      await replicas.promote(pool, tree, trees.specOf(volume, instance));
+      await replicas.promote(pool, tree, instance === undefined ? specOf(volume) : trees.specOf(volume, instance));
     } else if (tree !== undefined && (await replicas.streams?.idOf(pool, tree)) === undefined) {
       throw conflict(`Pool "${volume.pool}" has a volume "${live.diskName}" that the database does not know. Move it away`);
     }
@@ -58,7 +58,7 @@ export class Promotion {
       const ofSnapshot = await trees.find(snapshotLabel(id));
       if (ofSnapshot !== undefined) await replicas.promoteSnapshot(pool, ofSnapshot, { ...live, snapshot: name });
       else if (!(await trees.driver.snapshots.list(pool, live)).includes(name))
-        this.log.error({ instance: instance.name, volume: volume.name, snapshot: name }, 'the copy of a snapshot is missing');
+        this.log.error({ instance: instance?.name, volume: volume.name, snapshot: name }, 'the copy of a snapshot is missing');
     }
   }
 

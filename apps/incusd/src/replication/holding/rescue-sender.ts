@@ -4,6 +4,7 @@ import { getNode } from '@incus/db/repositories/nodes.repository.js';
 import type { ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { Log } from '../../log.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
@@ -12,6 +13,7 @@ import type { Greeting } from '../core/protocol.js';
 import { ReplicaLink } from '../core/replica-link.js';
 import { TreeSender } from '../core/tree-sender.js';
 import { DIVERGED, newMark, VolumeTrees } from '../core/volume-trees.js';
+import { StrayVolumes } from './stray-volumes.js';
 
 /** Sends what this member had when it was lost to the instance's member, which keeps it as a snapshot and then ends the row's state. */
 @Injectable()
@@ -20,21 +22,27 @@ export class RescueSender {
     @StoreOf private readonly store: Store,
     @PeersOf private readonly peers: Peers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(StrayVolumes) private readonly strays: StrayVolumes,
     @Log private readonly log: Log,
   ) {}
 
   /** Must be called inside the row's turn, after the demotion. @returns false if the instance has been deleted */
   async send(row: ReplicaRecord, signal: AbortSignal): Promise<boolean> {
     const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
-    if (instance === undefined) return false;
     const sent: VolumeTrees[] = [];
     for (const volume of row.volumes) {
       const trees = this.mounts.names.includes(volume.pool) ? new VolumeTrees(this.mounts.usable(volume.pool), row.key, volume) : undefined;
-      const isWithInstance = this.store.readNow((view) => findVolumeById(view, volume.id))?.nodeId === instance.nodeId;
-      if (trees !== undefined && isWithInstance && (await trees.find(DIVERGED)) !== undefined) sent.push(trees);
-      else
-        this.log.warn({ instance: instance.name, volume: volume.name }, 'a volume was deleted or has left its instance since the failover');
+      if (trees === undefined || (await trees.find(DIVERGED)) === undefined) continue;
+      const now = this.store.readNow((view) => findVolumeById(view, volume.id));
+      if (instance !== undefined && now?.nodeId === instance.nodeId) sent.push(trees);
+      else if (!(await this.strays.keep(row, trees)))
+        this.log.warn(
+          { instance: instance?.name, volume: volume.name },
+          'discarding the data of a volume that was deleted since the failover',
+        );
     }
+    if (instance === undefined) return false;
+    for (const trees of sent) await requireNoChildren({ driver: trees.driver, spec: trees.pool }, trees.tree(DIVERGED));
     const owner = this.store.readNow((view) => getNode(view, instance.location));
     const volumes = sent.map(({ volume }) => volume.id);
     const greeting: Greeting = { instance: instance.id, sender: row.nodeId, purpose: 'rescue', mark: newMark(), volumes };

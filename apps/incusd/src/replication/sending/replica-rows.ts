@@ -39,8 +39,11 @@ export class ReplicaRows {
   /** By instance: the member that it is moving to. */
   readonly moveTargets = new Map<number, number>();
   private readonly turns = new KeyedTurns();
-  /** Instances whose guest is known to be under the lease. Each later start sees the rows, and sees to that itself. */
-  private readonly leased = new Set<number>();
+  /**
+   * By instance: this member's row when the guest was put under the lease. Each start sees to that itself while that row lasts. An
+   * instance that has left and come back may have started without rows, and then has a new one.
+   */
+  private readonly leased = new Map<number, number>();
   private readonly lease: MemberLease;
 
   constructor(
@@ -89,14 +92,15 @@ export class ReplicaRows {
 
   private async followLease({ instance, replicas, volumes }: ReplicationPlan): Promise<void> {
     const { key } = rootVolumeOf(instance);
+    const own = replicas.find(({ nodeId }) => nodeId === this.thisMember.id);
     if (replicas.length === 0) {
       this.leased.delete(instance.id);
       // On a shared pool it stays under the lease.
       if (volumes.length > 0) this.lease.cover(key, undefined);
-    } else if (!this.leased.has(instance.id)) {
+    } else if (own === undefined || this.leased.get(instance.id) !== own.id) {
       // In its turn, because a start that is under way may have seen no rows. A rename would have stopped it.
       await this.runtime.exclusiveSoon(instance.id, 'update', async () => this.lease.cover(key, this.runtime.leaseEpoch));
-      this.leased.add(instance.id);
+      if (own !== undefined) this.leased.set(instance.id, own.id);
     }
   }
 }
