@@ -14,6 +14,8 @@ const [THRESHOLD_S, INTERVAL_S] = [20, 10];
 const DIRECTORIES = 64;
 const FILES_EACH = 64;
 const FILE_BYTES = 256 * 1024;
+/** The init of busybox sleeps for two seconds when it shuts down. */
+const QUICK_INIT = '#!/bin/sh\ntrap exit PWR\n/bin/count &\nwait';
 
 const [only] = process.argv.slice(2);
 const pair = await ReplicatedPair.start();
@@ -44,6 +46,8 @@ async function gapIn(name: string, pool: string, on: Server, fromS: number): Pro
 async function measureMoves(pool: string): Promise<void> {
   const name = `move-${pool}`;
   pair.launchCounter(name, pool);
+  pair.sh(name, `rm /sbin/init; echo '${QUICK_INIT}' >/sbin/init; chmod +x /sbin/init`);
+  pair.ok('restart', '--force', name);
   for (let directory = 0; directory < DIRECTORIES; directory++) {
     const path = pair.poolPath('m1', pool, 'containers', name, `rootfs/root/${directory}`);
     mkdirSync(path);
@@ -59,7 +63,7 @@ async function measureMoves(pool: string): Promise<void> {
   await move('--refresh without a copy', 'm2', '--refresh');
   pair.ok('config', 'set', name, 'replication.members=m1,m2', 'replication.interval=1h');
   await pair.untilCurrent(name);
-  for (const to of ['m1', 'm2', 'm1'] as const) await move('to a copy', to);
+  for (const to of ['m1', 'm2'] as const) await move('to a copy', to);
   pair.ok('delete', '--force', name);
 }
 

@@ -144,15 +144,20 @@ test('a full pool keeps the previous copy, and is reported until there is space 
   expect(pair.refusal('replication', 'sync', 'full')).toMatch(/space/);
   expect(pair.status('full').copies).toMatchObject([{ status: 'current', error: expect.stringMatching(/space/) }]);
   rmSync(ballast);
-  await until(() => pair.status('full').copies[0]?.error === '', 60_000, 'the next update to succeed');
+  // btrfs frees the space a little later.
+  const isSent = (): boolean => pair.member('m1').incus(['replication', 'sync', 'full'], { client: 'ours' }).status === 0;
+  await until(isSent, 60_000, 'an update to succeed', SLOW_POLL_MS);
+  expect(pair.status('full').copies).toMatchObject([{ status: 'current', error: '' }]);
   pair.ok('delete', '--force', 'full');
 });
 
 test('a VM is copied by its changed blocks, with a block volume and its NVRAM, and runs again after a power loss', async () => {
   const answers = (on: 'm1' | 'm2'): Promise<void> =>
     until(() => pair.member(on).incus(['exec', 'vm', '--', 'true']).status === 0, 120_000, 'the agent to answer', SLOW_POLL_MS);
-  const write = (text: string): string => pair.sh('vm', `echo ${text} | dd of=/dev/sdb bs=512 seek=9000 conv=fsync`);
-  const written = (): string => pair.sh('vm', 'dd if=/dev/sdb bs=512 skip=9000 count=1 2>/dev/null | head -n 1');
+  // The guest names its disks in any order.
+  const disk = '/dev/$(grep -lx 32768 /sys/block/sd?/size | cut -d/ -f4)';
+  const write = (text: string): string => pair.sh('vm', `echo ${text} | dd of=${disk} bs=512 seek=9000 conv=fsync`);
+  const written = (): string => pair.sh('vm', `dd if=${disk} bs=512 skip=9000 count=1 2>/dev/null | head -n 1`);
   pair.ok('image', 'import', machineFiles().image, '--alias', 'tiny');
   const keys = ['security.secureboot=false', 'limits.memory=256MiB', 'replication.members=m2', 'replication.interval=1h'];
   pair.ok(
