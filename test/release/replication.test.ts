@@ -1,4 +1,5 @@
 /** Two servers and a witness: each kind of loss on `dir` and btrfs, moves, crashes during updates, a full pool, and a VM. */
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -76,6 +77,41 @@ describe.each<[string, Loss[]]>([
     await untilNoTrees(pool);
     expect([...pair.doubles]).toEqual([]);
   });
+});
+
+test.each(['dir', 'btrfs'])('rsync on %s finds changes that keep size and time: renames, snapshots and restores', async (pool) => {
+  const [name, volume] = [`same-${pool}`, `same-${pool}-data`];
+  const volumePath = (...parts: string[]): string => pair.poolPath('m1', pool, 'custom', `default_${volume}`, ...parts);
+  const nest = (): unknown => pool === 'btrfs' && execFileSync('btrfs', ['subvolume', 'create', volumePath('nested')]);
+  const copied = (label: RegExp): string[] =>
+    pair
+      .trees('m2', pool)
+      .filter((path) => label.test(path) && existsSync(join(path, 'app')))
+      .map((path) => readFileSync(join(path, 'app/lib/note'), 'utf8').trim());
+  const synced = (): string[] => {
+    pair.ok('replication', 'sync', name);
+    const marks = pair.ok('admin', 'sql', 'global', 'SELECT mark FROM replicas').match(/m[0-9a-f]{12}/g) ?? [];
+    return copied(new RegExp(`(${marks.join('|')})$`));
+  };
+  pair.launchCounter(name, pool);
+  if (pool === 'btrfs') pair.ok('storage', 'volume', 'set', pool, volume, 'size=50MiB');
+  pair.sh(name, 'cd /data; mkdir -p app/lib new/lib; echo old >app/lib/note; echo new >new/lib/note; touch -t 202001010000 */lib/note');
+  pair.ok('storage', 'volume', 'snapshot', 'create', pool, volume, 'early');
+  // With a nested subvolume, btrfs sends no stream.
+  nest();
+  pair.ok('config', 'set', name, 'replication.members=m2', 'replication.interval=1h');
+  await pair.untilCurrent(name);
+  expect(synced()).toEqual(['old']);
+  pair.sh(name, 'cd /data; mv app old; mv new app; touch app/pid');
+  pair.ok('storage', 'volume', 'snapshot', 'create', pool, volume, 'late');
+  expect([synced(), copied(/\.s\d+$/).sort()]).toEqual([['new'], ['new', 'old']]);
+  pair.ok('stop', '--force', name);
+  pair.ok('storage', 'volume', 'snapshot', 'restore', pool, volume, 'early');
+  nest();
+  expect(synced()).toEqual(['old']);
+  pair.ok('delete', name);
+  pair.ok('storage', 'volume', 'delete', pool, volume);
+  await untilNoTrees(pool);
 });
 
 test('a container without copies moves with --refresh, also by the client of Incus 7.0, and leaves nothing', async () => {

@@ -15,6 +15,7 @@ import { RoleChanges } from './holding/role-changes.js';
 import { StrayVolumes } from './holding/stray-volumes.js';
 import { CopyMoves } from './moving/copy-moves.js';
 import { Handover } from './moving/handover.js';
+import { MovedVolumes } from './moving/moved-volumes.js';
 import { ShortStop } from './moving/short-stop.js';
 import { CopyReception } from './receiving/copy-reception.js';
 import { ReplicaReception } from './receiving/replica-reception.js';
@@ -44,6 +45,7 @@ import { ReplicationScheduler } from './sending/replication-scheduler.js';
     RoleChanges,
     CopyMoves,
     Handover,
+    MovedVolumes,
     ShortStop,
     CopyReception,
     ReplicaReception,

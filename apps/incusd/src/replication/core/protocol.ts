@@ -39,7 +39,7 @@ const part = { volume: id, snapshot: id.optional() };
 
 export const CommandSchema = z.discriminatedUnion('do', [
   z.object({ do: z.literal('prepare'), ...part, diskBytes: id.optional() }),
-  z.object({ do: z.literal('files'), ...part, isLive: z.boolean(), settledMs: z.number().optional() }),
+  z.object({ do: z.literal('files'), ...part, isLive: z.boolean(), settledMs: z.number().optional(), replacedAtMs: z.number() }),
   z.object({ do: z.literal('disk'), ...part, bytes: id, mode: z.enum(['data', 'changed', 'compare']) }),
   z.object({ do: z.literal('stream'), volume: id, id: z.string(), hasBase: z.boolean() }),
   z.object({ do: z.literal('keep'), volume: id, snapshot: id }),
@@ -55,4 +55,5 @@ export interface Answer {
   readonly base?: Base;
   /** To `files`. */
   readonly doubtedFromMs?: number | undefined;
+  readonly byChecksum?: boolean;
 }

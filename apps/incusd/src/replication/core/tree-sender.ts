@@ -34,10 +34,17 @@ export class TreeSender {
   }
 
   /** @param how `settledMs`: every change before this time shows in the times of the files. Undefined: as for the last pass. */
-  files(directory: string, how: { readonly isLive: boolean; readonly settledMs: number | undefined }): Promise<void> {
-    const { replicas, pool, hasDisk } = this.trees;
-    return this.link.send({ do: 'files', ...this.part, ...how }, (order, { doubtedFromMs }) =>
-      replicas.sendFiles(pool, directory, hasDisk ? DISK_FILE : undefined, { ...order, isLive: how.isLive, doubtedFromMs }),
+  async files(directory: string, how: { readonly isLive: boolean; readonly settledMs: number | undefined }): Promise<void> {
+    const { replicas, pool, hasDisk, live } = this.trees;
+    const [replacedAtMs, hasFixedTop] = [await replicas.replacedAtMs(pool, live), live.type === 'container'];
+    await this.link.send({ do: 'files', ...this.part, ...how, replacedAtMs }, (order, { doubtedFromMs, byChecksum }) =>
+      replicas.sendFiles(pool, directory, hasDisk ? DISK_FILE : undefined, {
+        ...order,
+        isLive: how.isLive,
+        doubtedFromMs,
+        byChecksum,
+        hasFixedTop,
+      }),
     );
   }
 

@@ -10,6 +10,7 @@ import type { MoveOptions, PlannedMove } from '../../instances/migration/move/mo
 import { MoveRestarts } from '../../instances/migration/move/move-restarts.js';
 import type { Update } from '../sending/copy-updates.js';
 import { Handover } from './handover.js';
+import { MovedVolumes } from './moved-volumes.js';
 
 /** The last update of a move, which stops the instance at its moment, and the handover that follows. */
 @Injectable()
@@ -19,6 +20,7 @@ export class ShortStop {
     @Inject(MoveChecks) private readonly checks: MoveChecks,
     @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
     @Inject(Handover) private readonly handover: Handover,
+    @Inject(MovedVolumes) private readonly volumes: MovedVolumes,
   ) {}
 
   /** @returns Whether the instance runs. @throws Fault if it cannot move there now */
@@ -30,8 +32,9 @@ export class ShortStop {
   /** @throws Fault. The instance is then still here, and runs if it ran before. */
   async run(caller: Caller | undefined, id: number, target: NodeRecord, options: MoveOptions, update: Update): Promise<Moved> {
     const { signal = new AbortController().signal, onProgress } = options;
-    const attempt: { wasRunning: boolean; planned?: PlannedMove; failure: unknown } = {
+    const attempt: { wasRunning: boolean; planned?: PlannedMove; openedMs: number; failure: unknown } = {
       wasRunning: false,
+      openedMs: 0,
       failure: new Fault('internal', 'The instance did not move'),
     };
     const fail = (error: unknown): undefined => void (attempt.failure = error);
@@ -41,6 +44,7 @@ export class ShortStop {
         attempt.wasRunning = this.runtime.isRunning(id);
         if (attempt.wasRunning) await this.restarts.stop(instance);
         attempt.planned = await this.handover.plan(id, target, options);
+        attempt.openedMs = Date.now();
         await this.handover.open(attempt.planned);
       });
     const mark = await update({ signal, onProgress, beforeMoment }).catch(fail);
@@ -49,7 +53,10 @@ export class ShortStop {
     let isSettled = false;
     const finish = async (): Promise<Moved> => {
       isSettled = true;
-      if (planned !== undefined && mark !== undefined) await this.handover.commit(caller, planned, options, mark).catch(fail);
+      if (planned !== undefined && mark !== undefined)
+        await this.volumes
+          .whileUnchanged(planned.instance, attempt.openedMs, () => this.handover.commit(caller, planned, options, mark))
+          .catch(fail);
       if (planned !== undefined && (await this.handover.settle(planned))) {
         if (mark === undefined) throw attempt.failure;
         return { instance: planned.instance, wasRunning };

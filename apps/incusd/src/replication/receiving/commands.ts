@@ -16,7 +16,7 @@ export async function serveCommands(channel: Channel, receivers: ReadonlyMap<num
       continue;
     }
     if (command.do === 'keep') await receiver.keep(command.snapshot);
-    else if (command.do === 'files') await receiver.files(command, (doubtedFromMs) => answer({ doubtedFromMs }));
+    else if (command.do === 'files') await receiver.files(command, answer);
     else {
       await answer();
       await (command.do === 'disk' ? receiver.disk(command) : receiver.stream(command));

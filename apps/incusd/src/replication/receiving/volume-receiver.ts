@@ -3,7 +3,7 @@ import { bytesOfDisk, diskBytesIn, requireDisk, ROUNDING_BYTES } from '@incus/dr
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { copyCells, receiveBlocks } from '@incus/drivers/storage/transport/block-sync.js';
-import type { Base, CommandOf, Held } from '../core/protocol.js';
+import type { Answer, Base, CommandOf, Held } from '../core/protocol.js';
 import type { Spare } from '../core/spares.js';
 import { DIVERGED, snapshotLabel, type VolumeTrees } from '../core/volume-trees.js';
 
@@ -26,6 +26,8 @@ export class VolumeReceiver {
   private readonly work: Spare;
   private isComplete = false;
   private hasContent = false;
+  /** The trees that began empty and have no files yet, by the ID of their snapshot. */
+  private readonly empty = new Set<number | undefined>();
   private lastSnapshot: VolumeRef | undefined;
   /** Whether the copy can serve as the spare once the new state is committed. */
   private followsCopy = false;
@@ -65,6 +67,7 @@ export class VolumeReceiver {
     const far = spares === undefined ? await this.liveBase() : await trees.find(DIVERGED);
     const base = (await this.fitting(near, diskBytes)) ?? copy ?? (await this.fitting(far, diskBytes));
     await trees.replicas.create(trees.pool, this.treeOf(snapshot), { base, diskBytes, signal: this.reception.order.signal });
+    if (base === undefined) this.empty.add(snapshot);
     if (snapshot !== undefined) return base === undefined ? 'none' : 'other';
     this.work.settledMs = base === copy && copy !== undefined ? held.settledMs : undefined;
     await this.keepAsSpare(copy);
@@ -72,14 +75,14 @@ export class VolumeReceiver {
   }
 
   /** @param ready Tells the sender to begin. */
-  async files(
-    { snapshot, isLive, settledMs }: CommandOf<'files'>,
-    ready: (doubtedFromMs: number | undefined) => Promise<void>,
-  ): Promise<void> {
+  async files({ snapshot, isLive, settledMs, replacedAtMs }: CommandOf<'files'>, ready: (answer: Answer) => Promise<void>): Promise<void> {
     const { trees, order } = this.reception;
-    const doubtedFromMs = snapshot === undefined ? this.work.settledMs : undefined;
-    await ready(doubtedFromMs);
-    await trees.replicas.receiveFiles(trees.pool, this.treeOf(snapshot), { ...order, isLive, doubtedFromMs });
+    // The times of files tell what has changed only if the tree has an earlier state of the same content.
+    const knownMs = snapshot === undefined ? this.work.settledMs : undefined;
+    const doubtedFromMs = knownMs !== undefined && knownMs > replacedAtMs ? knownMs : undefined;
+    const byChecksum = !this.empty.delete(snapshot) && doubtedFromMs === undefined;
+    await ready({ doubtedFromMs, byChecksum });
+    await trees.replicas.receiveFiles(trees.pool, this.treeOf(snapshot), { ...order, isLive, doubtedFromMs, byChecksum });
     if (snapshot !== undefined) return;
     this.work.settledMs = settledMs ?? doubtedFromMs;
     if (!trees.hasDisk) [this.hasContent, this.isComplete] = [true, !isLive];

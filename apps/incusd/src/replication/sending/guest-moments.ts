@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
@@ -9,10 +10,15 @@ import { VolumeTurns } from '../../storage/volume-turns.js';
 import { LocalStoreOf } from '../../store.port.js';
 import { DiskMoments } from '../../volumes/disk-moments.port.js';
 import type { ReplicaLink } from '../core/replica-link.js';
+import { inTurnsSoon } from '../core/turns-soon.js';
 import type { VolumeUpdate } from './volume-update.js';
 
 const PAUSE_MS_MAX = 30_000;
-const TOO_LONG = `The instance was paused for ${PAUSE_MS_MAX / 1000} s, and its changed files were still not sent. Move its volumes to a zfs, btrfs or thin lvm pool`;
+const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
+/** A backup may read the disks for hours, and the update must not keep other copies waiting. */
+const DISKS_WAIT_MS = 10_000;
+
+export const isPauseTooLong = (error: unknown): boolean => messageOf(error) === TOO_LONG;
 
 /** Who follows the changed blocks of a disk for one member. */
 export const readerFor = (nodeId: number): string => `replica-${nodeId}`;
@@ -63,7 +69,7 @@ export class GuestMoments {
     };
     if (ofDisks.length === 0) {
       // The wait for the instance is limited, so a change that takes the two turns in the other order cannot deadlock with this.
-      await this.inVolumeTurns(plan, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
+      await this.inVolumeTurns(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
       await after([]);
       return takenAt;
     }
@@ -75,15 +81,28 @@ export class GuestMoments {
     }));
     // The disks need no pause, but the volumes of files that a VM has mounted do.
     const hasFiles = ofDisks.length < updates.length;
-    const besideDisks = hasFiles ? () => this.inVolumeTurns(plan, () => this.frozen(order, atMoment)) : atMoment;
-    await this.disks.read({ disks, quiesce: false, signal: link.signal, atMoment: besideDisks }, after);
+    const besideDisks = hasFiles ? () => this.inVolumeTurns(order, () => this.frozen(order, atMoment)) : atMoment;
+    const late = new AbortController();
+    const timer = setTimeout(
+      () => late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
+      DISKS_WAIT_MS,
+    );
+    const opened = (): Promise<void> => {
+      clearTimeout(timer);
+      return besideDisks();
+    };
+    try {
+      await this.disks.read({ disks, quiesce: false, signal: AbortSignal.any([link.signal, late.signal]), atMoment: opened }, after);
+    } finally {
+      clearTimeout(timer);
+    }
     return takenAt;
   }
 
   /** Keeps a restore away from the custom volumes of files. */
-  private inVolumeTurns({ volumes }: ReplicationPlan, work: () => Promise<void>): Promise<void> {
+  private inVolumeTurns({ plan: { volumes }, link }: MomentOrder, work: () => Promise<void>): Promise<void> {
     const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
-    return ofFiles.reduce((inner, volume) => () => this.volumeTurns.run(volume, inner), work)();
+    return inTurnsSoon(this.volumeTurns, ofFiles, { signal: link.signal }, work);
   }
 
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
@@ -91,6 +110,7 @@ export class GuestMoments {
     const [only] = updates.length === 1 ? updates : [];
     const isAtomic = only?.isCloned === true && (await only.trees.driver.snapshots.areAtomic(only.trees.pool));
     if (isAtomic || !this.isRunning(instance) || this.runtime.isFrozen(instance.id)) return work();
+    if (updates.some(({ lastPassMs }) => lastPassMs > PAUSE_MS_MAX)) throw new Fault('internal', TOO_LONG);
     const [driver, spec, volume] = [this.runtime.driver(instance.type), this.specs.known(instance), this.specs.volumeOf(instance)];
     // After a crash, the next daemon resumes the guest.
     this.local.noteVolumeIntent(volume, { kind: 'freeze' });

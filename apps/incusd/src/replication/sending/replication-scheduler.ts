@@ -8,6 +8,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { CopyUpdates } from './copy-updates.js';
+import { isPauseTooLong } from './guest-moments.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
 import { type Job, Timetable } from './timetable.js';
 
@@ -107,6 +108,7 @@ export class ReplicationScheduler {
       (error: unknown) => {
         // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.
         this.log.debug({ reason: messageOf(error), instance: job.instanceId, member: job.target.name }, 'update of a copy failed');
+        if (isPauseTooLong(error)) return 'slow';
         return this.peers.isReachable(job.target) ? 'failed' : 'unreachable';
       },
     );

@@ -51,3 +51,13 @@ test('failures are retried less and less often, but at least once an interval', 
   });
   expect(waits).toEqual([4, 8, 16, 32, 60, 60]);
 });
+
+test('an update whose pause is too long is retried later than the interval', () => {
+  const timetable = timetableOf([planOf(1, undefined)]);
+  const minutes = Array.from({ length: 6 }, () => {
+    const nowMs = timetable.nextMs;
+    for (const job of timetable.begin(nowMs)) timetable.finish(job, 'slow', nowMs, nowMs);
+    return (timetable.nextMs - nowMs) / 60_000;
+  });
+  expect(minutes).toEqual([6, 11, 21, 41, 61, 61]);
+});

@@ -6,6 +6,8 @@ import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/rep
 const AT_ONCE = 4;
 const FIRST_AT_ONCE = 2;
 const RETRY_MS = { first: 2_000, max: 300_000 };
+/** After a pause that was too long for the guest, or would have been. */
+const SLOW_RETRY_MS = { first: 300_000, max: 3_600_000 };
 /** Allows for a late timer and a slower update. */
 const MARGIN_MS = 500;
 
@@ -66,12 +68,15 @@ export class Timetable {
   }
 
   /** The next update begins so early that it ends before the copy is older than the interval. */
-  finish(job: Job, outcome: 'done' | 'failed' | 'unreachable', begunMs: number, nowMs: number): void {
+  finish(job: Job, outcome: 'done' | 'failed' | 'slow' | 'unreachable', begunMs: number, nowMs: number): void {
     this.running.delete(job);
     job.isRunning = false;
-    job.failures = outcome === 'failed' ? job.failures + 1 : 0;
+    job.failures = outcome === 'failed' || outcome === 'slow' ? job.failures + 1 : 0;
     job.isFirst &&= outcome !== 'done';
-    const retryMs = Math.min(RETRY_MS.first * 2 ** job.failures, RETRY_MS.max, job.intervalMs);
+    const retryMs =
+      outcome === 'slow'
+        ? job.intervalMs + Math.min(SLOW_RETRY_MS.first * 2 ** (job.failures - 1), SLOW_RETRY_MS.max)
+        : Math.min(RETRY_MS.first * 2 ** job.failures, RETRY_MS.max, job.intervalMs);
     const nextMs = outcome === 'done' ? begunMs + job.intervalMs - headStartMs(job.intervalMs, nowMs - begunMs) : nowMs + retryMs;
     // A change during the update has made it due again.
     job.dueMs = Math.min(job.dueMs, nextMs);

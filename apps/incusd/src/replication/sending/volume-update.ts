@@ -35,6 +35,8 @@ export interface UpdateContext {
  */
 export class VolumeUpdate {
   readonly held: Held;
+  /** How long the last pass of {@link before} took. */
+  lastPassMs = 0;
   private readonly sentSnapshots: Set<number>;
   private sender: TreeSender | undefined;
   private momentMs = 0;
@@ -63,12 +65,12 @@ export class VolumeUpdate {
     const sender = (this.sender = await TreeSender.prepare(context.link, trees, trees.path(trees.live)));
     // A stopped VM may have a large saved state.
     if (!trees.hasFiles || (trees.hasDisk && context.isRunning())) return;
-    for (let pass = 0, tookMs = Infinity; pass < PASSES_MAX && tookMs > SHORT_PASS_MS; pass++) {
+    for (let pass = 0; pass === 0 || (pass < PASSES_MAX && this.lastPassMs > SHORT_PASS_MS); pass++) {
       const [settledMs, begunMs] = [Date.now() - TICK_MS, performance.now()];
       // After a flush, the next write through a memory mapping changes the times of its file again.
       if (context.isRunning()) await trees.replicas.flush(trees.pool, trees.live);
       await sender.files(trees.path(trees.live), { isLive: true, settledMs });
-      tookMs = performance.now() - begunMs;
+      this.lastPassMs = performance.now() - begunMs;
     }
   }
 

@@ -134,6 +134,7 @@ export class VolumeSnapshotsService {
     const { driver, spec } = this.mounts.usable(named.pool);
     const found = await this.store.read((view) => this.findVolume(caller, view, named));
     const restore = async (volume: StorageVolumeRecord): Promise<void> => {
+      if (volume.nodeId !== found.nodeId) throw conflict('The volume has moved to another cluster member. Retry');
       await this.store.read((view) => {
         if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
         if (findVolumeSnapshot(view, volume.id, name) === undefined) throw notFound('Snapshot not found');

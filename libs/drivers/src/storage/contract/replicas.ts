@@ -17,6 +17,10 @@ export interface FilesOrder extends ReplicaOrder {
    * mapping, and a program that sets the time back. Undefined: none.
    */
   readonly doubtedFromMs: number | undefined;
+  /** All files are compared by content: the tree has a state about which the times of the sender's files say nothing. */
+  readonly byChecksum?: boolean | undefined;
+  /** Nobody renames the directories at the top, such as `rootfs`. */
+  readonly hasFixedTop?: boolean;
 }
 
 export interface NewReplica {
@@ -47,6 +51,8 @@ export interface Replicas {
   list(pool: PoolSpec): Promise<VolumeRef[]>;
   /** Whether a tree is created from its base at once, and shares its space. */
   clonesAtOnce(pool: PoolSpec): Promise<boolean>;
+  /** No restore has replaced the volume's content since this time. A restore may bring back files with their old ctime. */
+  replacedAtMs(pool: PoolSpec, volume: VolumeRef): Promise<number>;
   /** Creates a writable tree, whole or not at all. */
   create(pool: PoolSpec, tree: VolumeSpec, order: NewReplica): Promise<void>;
   /** Creates a read-only tree with the files that a volume has now. Only where {@link clonesAtOnce}. */

@@ -14,17 +14,28 @@ interface DoubtOrder {
   readonly isLive: boolean;
   /** Undefined: no list is sent. */
   readonly doubtedFromMs: number | undefined;
+  readonly hasFixedTop?: boolean;
 }
+
+/*
+ * A rename changes the ctime of a directory and of its new parent, but not of the files below. So these are listed wherever both have
+ * changed. Each script gets the time as $0.
+ */
+const FILES_BELOW = 'find "$@" -type f ! -newerct "$0" -print0';
+const MAYBE_RENAMED = `find "$@" -mindepth 1 -maxdepth 1 -type d -newerct "$0" -exec sh -c '${FILES_BELOW}' "$0" {} +`;
+// find refuses a second {} among its arguments, so the next script is passed in the environment.
+const CHANGED = `export NEXT="$3" && find . -mindepth "$2" -newerct "$1" \\( -type f -print0 -o -type d -exec sh -c 'eval "$NEXT"' "$1" {} + \\)`;
 
 export async function sendDoubtedFiles(
   sidecar: string,
   directory: string,
-  { channel, signal, isLive, doubtedFromMs }: DoubtOrder,
+  { channel, signal, isLive, doubtedFromMs, hasFixedTop = false }: DoubtOrder,
 ): Promise<void> {
   if (doubtedFromMs === undefined) return;
   // Status 1: a directory has vanished.
-  const script = `find "$0" -type f -newerct "$1" -printf './%P\\0'${isLive ? ' || [ $? = 1 ]' : ''}`;
-  const command = readingOnly(sidecar, directory, ['sh', '-c', script, directory, `@${(doubtedFromMs / 1000).toFixed(3)}`]);
+  const script = `cd "$0" && { ${CHANGED}${isLive ? ' || [ $? = 1 ]' : ''}; }`;
+  const since = `@${(doubtedFromMs / 1000).toFixed(3)}`;
+  const command = readingOnly(sidecar, directory, ['sh', '-c', script, directory, since, hasFixedTop ? '1' : '0', MAYBE_RENAMED]);
   await sendStream(command, () => channel.output(), { signal });
 }
 

@@ -12,6 +12,8 @@ export interface RsyncOptions {
   readonly features: readonly string[];
   /** Hard links and ACLs are kept as well. Only between our own servers. */
   readonly isExact?: boolean;
+  /** Files of equal size are compared by content, whatever their times. Both ends must agree. */
+  readonly byChecksum?: boolean | undefined;
   /** Files may vanish while they are sent: the instance runs. */
   readonly allowVanished?: boolean;
   readonly signal: AbortSignal;
@@ -33,8 +35,9 @@ const VANISHED = 24;
 const REST_MS_MAX = 30_000;
 
 /** Incus' set: what the other side makes of the same features has to fit. */
-function featureArguments({ features, isExact = false }: RsyncOptions): string[] {
+function featureArguments({ features, isExact = false, byChecksum = false }: RsyncOptions): string[] {
   return [
+    ...(byChecksum ? ['--checksum'] : []),
     ...(isExact ? ['--hard-links', '--acls'] : []),
     // SELinux labels are each host's own.
     ...(features.includes('xattrs') ? ['--xattrs', '--filter=-x security.selinux'] : []),

@@ -4,12 +4,13 @@ import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { FilesOrder, NewReplica, Replicas } from '../contract/replicas.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { isReplicaName } from '../layout/replica-names.js';
+import { sizeOf } from '../config/volume-config.js';
 import { isDisk } from '../layout/volume-content.js';
 import { closeVolume, freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting, runOk } from '../programs/programs.js';
 import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
-import { limitTo } from '../trees/back-end.js';
+import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeReplicas, TreeParts } from './tree-parts.js';
 
@@ -19,7 +20,7 @@ const NEVER = new AbortController().signal;
 
 export class TreeReplicas implements Replicas {
   constructor(
-    private readonly parts: Pick<TreeParts, 'pools' | 'files' | 'sidecar'>,
+    private readonly parts: Pick<TreeParts, 'pools' | 'files' | 'sidecar' | 'restores'>,
     readonly streams: NativeReplicas | undefined,
     private readonly onProblem: OnProblem,
   ) {}
@@ -31,6 +32,10 @@ export class TreeReplicas implements Replicas {
 
   async clonesAtOnce(pool: PoolSpec): Promise<boolean> {
     return (await this.parts.pools.trees(pool)).clonesAtOnce;
+  }
+
+  replacedAtMs(pool: PoolSpec, volume: VolumeRef): Promise<number> {
+    return this.parts.restores.replacedAtMs(pool, volume);
   }
 
   create(pool: PoolSpec, tree: VolumeSpec, { base, diskBytes, signal }: NewReplica): Promise<void> {
@@ -74,8 +79,11 @@ export class TreeReplicas implements Replicas {
   async receiveFiles(pool: PoolSpec, tree: VolumeSpec, order: FilesOrder): Promise<void> {
     const { sidecar, pools } = this.parts;
     const [mounted, path] = [await pools.open(pool), volumePath(pool, tree)];
-    // A file system on a device has to grow with its volume. Quotas wait for the promotion.
+    const bytes = isDisk(tree) ? undefined : sizeOf(tree.config);
+    // A file system on a device has to grow with its volume.
     if (!isDisk(tree) && (await mounted.trees.formatOf?.(path))?.['size'] !== undefined) await limitTo(mounted, path, tree);
+    // Reflinks arrive as whole files, so a tree needs a quota. It is doubled because rsync writes a new file beside the old one.
+    else if (bytes !== undefined) await limitInAdvance(mounted, path, { ...tree, config: { ...tree.config, size: String(2 * bytes) } });
     await backdateDoubtedFiles(sidecar, path, order);
     await receiveByRsync(sidecar, path, order.channel, { ...RSYNC, ...order, allowVanished: order.isLive });
   }

@@ -14,6 +14,10 @@ import type { VolumeFileServers } from './volume-file-servers.js';
  * or {@link undo}, and a complete new tree takes its path.
  */
 export class TreeRestores {
+  private readonly startedAtMs = Date.now();
+  /** By the path of the volume. */
+  private readonly replacedAt = new Map<string, number>();
+
   constructor(
     private readonly pools: OpenPools,
     private readonly staging: TreeStaging,
@@ -40,6 +44,12 @@ export class TreeRestores {
     await this.exchange(pool, volume, staged);
   }
 
+  /** See `Replicas.replacedAtMs`. Restores before the daemon's start are unknown, but plain copies of files have a new ctime anyway. */
+  async replacedAtMs(pool: PoolSpec, volume: VolumeRef): Promise<number> {
+    const { clonesAtOnce, areMounts = false } = await this.pools.trees(pool);
+    return this.replacedAt.get(volumePath(pool, volume)) ?? (clonesAtOnce || areMounts ? this.startedAtMs : 0);
+  }
+
   async finish(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const trees = await this.pools.trees(pool);
     const former = this.formerPath(pool, volume);
@@ -55,6 +65,7 @@ export class TreeRestores {
     const path = volumePath(pool, volume);
     await trees.discard(path);
     await trees.move(former, path);
+    this.replacedAt.set(path, Date.now());
     this.pools.stranded.delete(former);
   }
 
@@ -83,6 +94,7 @@ export class TreeRestores {
     await trees.move(path, former);
     try {
       await trees.move(staged, path);
+      this.replacedAt.set(path, Date.now());
     } catch (error) {
       await trees.move(former, path);
       throw error;
