@@ -177,6 +177,20 @@ export function stockClient70(cache, say = console.log) {
 }
 
 /**
+ * Unpacks sshd and rclone, which serve backup repositories to the tests. Installed, sshd would be a service of this host.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {boolean} Whether they are there.
+ */
+export function backupServers(cache, say = console.log) {
+  const root = join(cache, 'backup-servers');
+  if (existsSync(join(root, 'usr/sbin/sshd')) && existsSync(join(root, 'usr/bin/rclone'))) return true;
+  if (!isRoot() || codename() !== 'bookworm') return false;
+  say('Fetching sshd and rclone from bookworm (unpacked beside the tests, not installed)');
+  return unpack(['openssh-server', 'libwrap0', 'rclone'], { root, state: join(cache, 'backup-servers-apt'), suites: ['bookworm'] }, say);
+}
+
+/**
  * Unpacks LXD 5.0 and its client, for the takeover tests.
  * @param {string} cache
  * @param {Say} say

@@ -217,7 +217,7 @@ async function writeNote(disk: string, text: string): Promise<void> {
   await handle.close();
 }
 
-async function readNote(directory: string, volume: VolumeRef): Promise<string> {
+export async function readNote(directory: string, volume: VolumeRef): Promise<string> {
   const disk = await diskIn(directory);
   if (disk === undefined) return readFile(join(directory, noteOf(volume)), 'utf8');
   const handle = await open(disk, 'r');

@@ -171,6 +171,7 @@ async function compileZfs(root, kernel, kept, say) {
     // Only its sources: installed, it would compile for the kernel that runs now.
     inRoot(copy, UNPACK, `zfs-dkms/${RELEASE}-backports`);
     const script = `cd /usr/src/zfs-*/
+      export KCFLAGS=-g0
       common=/usr/src/linux-headers-\${1%-cloud-amd64}-common
       ./configure --disable-dependency-tracking --with-config=kernel --with-linux="$common" --with-linux-obj="/usr/src/linux-headers-$1"
       make -j"$(nproc)"

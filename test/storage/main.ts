@@ -4,6 +4,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Bed, KINDS, type Place } from './bed.js';
+import { CAPTURE_CASES } from './capture-cases.js';
 import { CONTENT_CASES } from './content-cases.js';
 import { CRASHES } from './crashes.js';
 import { DAMAGE_CASES } from './damage-cases.js';
@@ -76,6 +77,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       STREAM_CASES,
       REPLICA_CASES,
       CONTENT_CASES,
+      CAPTURE_CASES,
     ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
     const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];

@@ -5,6 +5,7 @@
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
  * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/performance.md.
  * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
+ * `--backups` backs up to a restic repository, and restores from it.
  * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
@@ -22,6 +23,7 @@ import { LEAN, runInMachine } from './machine.mjs';
 import { machineImage } from './machine-image.mjs';
 import {
   apparmorInMachine,
+  backupsInMachine,
   exchangeInMachine,
   hardwareInMachine,
   networksInMachine,
@@ -49,6 +51,7 @@ const { values, positionals } = parseArgs({
   options: {
     match: { type: 'string', default: '' },
     tour: { type: 'boolean' },
+    backups: { type: 'boolean' },
     networks: { type: 'boolean' },
     hardware: { type: 'boolean' },
     apparmor: { type: 'boolean' },
@@ -67,6 +70,7 @@ if (values.takeover !== undefined) {
   process.exit((await takeoverInMachine(values.takeover, pools, modulesOf(pools), values.match)) ? 0 : 1);
 }
 if (values.networks) process.exit((await networksInMachine(positionals)) ? 0 : 1);
+if (values.backups) process.exit((await backupsInMachine(kinds, modulesOf(kinds))) ? 0 : 1);
 if (values.tour) process.exit((await tourInMachine(kinds, modulesOf(kinds))) ? 0 : 1);
 
 if (values['zfs-peers']) process.exit((await zfsPeersInMachine(positionals)) ? 0 : 1);

@@ -25,6 +25,14 @@ const LIMIT_MS = 3600 * 1000;
 export const tourInMachine = (kinds, modules) =>
   inMachine('tour.sh', `KINDS='${kinds.join(' ')}'`, { modules: [...modules, 'bridge', 'veth', 'overlay'] });
 
+/**
+ * Backups of everything that such pools hold: see backups.sh.
+ * @param {readonly string[]} kinds
+ * @param {readonly string[]} modules
+ */
+export const backupsInMachine = (kinds, modules) =>
+  inMachine('backups.sh', `KINDS='${kinds.join(' ')}'`, { ...LEAN, modules: [...modules, 'bridge', 'veth', 'overlay'] });
+
 /** The kernel would load most of them by itself, which takes longer under emulation than `nft` and `tc` may. */
 const NETWORK_MODULES = [
   ...['bridge', 'veth', 'overlay', 'br_netfilter', 'nf_conntrack_bridge', 'nft_reject_bridge', 'nft_meta_bridge'],

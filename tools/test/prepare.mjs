@@ -6,6 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import {
+  backupServers,
   BUILD_PACKAGES,
   ensurePackages,
   ensureSubordinateIds,
@@ -68,6 +69,9 @@ const STEPS = {
   },
   'S3 server'() {
     return { unavailable: make('test/fixtures/garage.mjs') ? [] : ['the tests with an S3 server (micromamba could not install Garage)'] };
+  },
+  'backup servers'() {
+    return { unavailable: isDebian() && backupServers(cache, say) ? [] : ['the backups over SFTP and REST (no packages for this host)'] };
   },
   // Tests run in their own network namespace and cannot reach the mirror.
   'container image'() {

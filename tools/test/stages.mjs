@@ -50,6 +50,7 @@ export const STAGES = [
   preparation('stock programs', 'Debian packages'),
   preparation('restic', 'Debian packages'),
   preparation('S3 server'),
+  preparation('backup servers', 'Debian packages'),
   preparation('container image', 'Debian packages'),
   preparation('VM image', 'stock programs'),
   preparation('Debian hosts', 'container image', 'npm packages'),
@@ -75,7 +76,7 @@ export const STAGES = [
   tests('simulation', 'Debian packages'),
 
   // Too slow for every change: `npm run test:release`.
-  { ...hostTests('release', 'Debian VM image', 'Ansible', 'S3 server'), onRequest: true },
+  { ...hostTests('release', 'Debian VM image', 'Ansible', 'S3 server', 'backup servers'), onRequest: true },
   { ...hostTests('etcd'), projects: ['system'], files: ETCD_TESTS, environment: { INCUS_TEST_LOG: 'etcd' }, onRequest: true },
   {
     ...hostTests('console'),

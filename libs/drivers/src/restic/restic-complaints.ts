@@ -91,6 +91,8 @@ export class Complaints {
     if (exitCode === 11) return new ResticFault('locked', `${repository} is locked: ${said}`);
     if (exitCode === 12) return new ResticFault('password', `${repository} does not open with this password`);
     if (exitCode > 128) return new ResticFault('unreachable', `${repository}: restic was ended by signal ${exitCode - 128}`);
+    if (said.includes('Host key verification failed'))
+      return new ResticFault('other', `${repository}: the SSH host key is unknown, or has changed. Check it, and set ssh.known_hosts`);
     return new ResticFault('other', `${repository}: ${said || `restic ended with status ${exitCode}`}`);
   }
 }

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { SecretRemover } from '@incus/base/secret-remover.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { ifPresent } from '../host/if-present.js';
 import { start } from '../host/process.js';
 import { complaintOf, Complaints, failedBy, Retries } from './restic-complaints.js';
 import type { ResticProgram } from './restic-program.js';
@@ -16,6 +17,8 @@ export interface ResticHost {
   /** Only root can enter it. Each run has a directory in it. */
   readonly scratch: string;
   readonly cache: string;
+  /** The directories in which the daemon mounts volumes. */
+  readonly mountFolders?: readonly string[];
   /** PATH, proxies and the like. */
   readonly env: Readonly<Record<string, string>>;
 }
@@ -59,6 +62,8 @@ const LOCK_PATIENCE_MS = 6 * 3600_000;
 const LOCK_PAUSE_MS_MAX = 30_000;
 /** After SIGTERM restic removes its lock, which a silent back end can hold up. */
 const KILL_AFTER_MS = 5_000;
+/** restic may end before it has passed on why ssh failed. */
+const SSH_LOG = 'ssh.log';
 
 /** Runs restic on one repository. */
 export class Restic {
@@ -168,7 +173,10 @@ export class Restic {
       const read = (options.output?.(program.stdout) ?? Promise.resolve()).catch(stop).finally(() => program.stdout.resume());
       const [exitCode] = await Promise.all([program.exited, read]);
       if (stopped !== undefined) throw stopped.reason;
-      if (exitCode !== 0) throw complaints.fault(this.shown, exitCode);
+      if (exitCode === 0) return;
+      const sshLog = (await ifPresent(readFile(join(folder, SSH_LOG), 'utf8'))) ?? '';
+      for (const line of sshLog.trim().split('\n').slice(-2)) complaints.add(line.trim());
+      throw complaints.fault(this.shown, exitCode);
     } finally {
       options.signal.removeEventListener('abort', abort);
       clearTimeout(killer);
@@ -189,7 +197,7 @@ export class Restic {
       // The first value of a setting wins.
       ...['Include ~/.ssh/config', 'Include /etc/ssh/ssh_config'],
     ];
-    return ['-o', `sftp.args=-F '${await file('ssh_config', settings.join('\n'))}'`];
+    return ['-o', `sftp.args=-E '${join(folder, SSH_LOG)}' -F '${await file('ssh_config', settings.join('\n'))}'`];
   }
 
   private limitFlags(direction: ResticRun['limits']): string[] {

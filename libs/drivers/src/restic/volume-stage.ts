@@ -7,12 +7,15 @@ export const INDEX_NAME = 'index.yaml';
 export const VOLUME_NAME = 'volume';
 
 const SCRIPT = `set -e
-stage=$1 index=$2 volume=$3 options=$4; shift 4
+stage=$1 index=$2 volume=$3 options=$4 folders=$5; shift 5
 mount -t tmpfs -o mode=0700 stage "$stage"
 mkdir "$stage/${VOLUME_NAME}"
 cp -- "$index" "$stage/${INDEX_NAME}"
 mount --bind -- "$volume" "$stage/${VOLUME_NAME}"
 mount -o "remount,bind,nosymfollow,nodev,nosuid,noexec,$options" "$stage/${VOLUME_NAME}"
+# Unmounting fails for what the host has unmounted meanwhile.
+[ -z "$folders" ] || findmnt --list --noheadings --output TARGET | grep -F -- "$folders" | tac |
+  xargs -r -d '\\n' umount --lazy --quiet --internal-only --no-canonicalize -- || true
 cd "$stage"
 exec "$@"`;
 
@@ -27,7 +30,8 @@ export const staged =
   async (folder) => {
     await mkdir(stageOf(restic), { recursive: true, mode: 0o700 });
     await writeFile(join(folder, INDEX_NAME), index, { mode: 0o600 });
-    // As a slave it lets go of what the host unmounts meanwhile.
+    // A copy of a volume's mount keeps ZFS and LVM from removing it. A slave follows the host's unmounts only where those are shared.
+    const folders = (restic.host.mountFolders ?? []).map((path) => `${path}/`).join('\n');
     const unshare = ['unshare', '--mount', '--propagation', 'slave'];
-    return { prefix: [...unshare, 'sh', '-c', SCRIPT, 'sh', stageOf(restic), join(folder, INDEX_NAME), volume, mode] };
+    return { prefix: [...unshare, 'sh', '-c', SCRIPT, 'sh', stageOf(restic), join(folder, INDEX_NAME), volume, mode, folders] };
   };

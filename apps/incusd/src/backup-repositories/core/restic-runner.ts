@@ -48,7 +48,8 @@ export class ResticRunner {
     const { http, https, ignoreHosts } = withEnvironment(configuredProxies(this.store), process.env);
     const { PATH = '/usr/sbin:/usr/bin:/sbin:/bin', HOME = '/root', TZ } = process.env;
     const env = { PATH, HOME, ...(TZ === undefined ? {} : { TZ }), HTTP_PROXY: http, HTTPS_PROXY: https, NO_PROXY: ignoreHosts };
-    return new Restic({ program: this.program, scratch: this.scratch, cache: join(paths.cache, 'restic'), env }, accessOf(repository));
+    const places = { scratch: this.scratch, cache: join(paths.cache, 'restic'), mountFolders: [paths.storagePools, paths.devices] };
+    return new Restic({ program: this.program, ...places, env }, accessOf(repository));
   }
 
   /** For short commands that a client waits for. @throws Fault `unavailable` when too many wait */

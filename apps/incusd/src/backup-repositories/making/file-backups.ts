@@ -37,7 +37,7 @@ export class FileBackups {
     const described = this.descriptions.of(subject);
     const { driver, spec } = described.pool;
     await driver.volumes.activate(spec, refOf(described.volume));
-    await requireNoChildren(described.pool, refOf(described.volume));
+    await requireNoChildren(described.pool, refOf(described.volume), 'Export it with --optimized-storage instead');
     return (await driver.snapshots.canCapture(spec)) ? this.fromCapture(subject, order) : this.inPlace(described, order);
   }
 

@@ -13,7 +13,7 @@ import { type OnProblem, reporting } from '../programs/programs.js';
 import { arrangeDiskPlaces, arrangePlaces, type Mountable } from './mounted-places.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import { removeTree } from '../trees/tree-removal.js';
-import type { FileTrees, ForeignObject, ForeignSearch, Trees } from '../trees/trees.js';
+import { cloneBriefly, type FileTrees, type ForeignObject, type ForeignSearch, type Trees } from '../trees/trees.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { copyBesideDisk, isDisk, stateBytesOf } from '../layout/volume-content.js';
 import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from '../layout/volume-layout.js';
@@ -123,14 +123,22 @@ export class TreesWithDisks implements Trees, TreeLimits {
     await copyDisk(disk, this.disk(path), signal);
   }
 
-  async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+  clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+    return this.cloneParts(from, path, (trees, source, target) => trees.clone(source, target, signal));
+  }
+
+  cloneBriefly(from: string, path: string, signal: AbortSignal): Promise<void> {
+    return this.cloneParts(from, path, (trees, source, target) => cloneBriefly(trees, source, target, signal));
+  }
+
+  private async cloneParts(from: string, path: string, clone: ClonePart): Promise<void> {
     await this.activate(from);
     if (this.hasDisk(from)) {
       await this.flush(from);
-      await this.disks.clone(this.placeOf(from), this.placeOf(path), signal);
+      await clone(this.disks, this.placeOf(from), this.placeOf(path));
     }
     if (this.isBare(from)) this.makeBare(path);
-    else await this.files.clone(from, path, signal);
+    else await clone(this.files, from, path);
   }
 
   /** Beside a disk there are few files. */
@@ -389,6 +397,7 @@ export async function removeDiskPlaces(pool: PoolSpec): Promise<void> {
   for (const path of [disksOf(pool).path, join(pool.path, STEPS)]) if (existsSync(path)) await removeTree(path);
 }
 
+type ClonePart = (trees: FileTrees, from: string, to: string) => Promise<void>;
 type MovePart = (trees: FileTrees, from: string, to: string, volume?: VolumeSpec) => Promise<void>;
 
 interface Step {

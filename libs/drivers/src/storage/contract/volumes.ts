@@ -92,8 +92,8 @@ export interface Volumes {
 export async function requireNoChildren(
   { driver, spec }: { readonly driver: { readonly volumes: Pick<Volumes, 'hasChildren'> }; readonly spec: PoolSpec },
   from: VolumeRef | SnapshotRef,
+  advice = 'Use a zfs pool or an optimized backup, and leave out the snapshots if this error remains',
 ): Promise<void> {
   if (!(await driver.volumes.hasChildren(spec, from))) return;
-  const advice = 'Use a zfs pool or an optimized backup, and leave out the snapshots if this error remains';
   throw invalid(`Volume "${from.diskName}" has child datasets, which a copy of its files would lose. ${advice}`);
 }

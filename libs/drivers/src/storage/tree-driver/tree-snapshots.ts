@@ -5,6 +5,7 @@ import type { Capture, Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
+import { cloneBriefly } from '../trees/trees.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, removeIfEmpty } from './tree-paths.js';
 
@@ -72,7 +73,7 @@ export class TreeSnapshots implements Snapshots {
     try {
       await trees.activate?.(source);
       await trees.reach(source);
-      await trees.clone(source, path, signal);
+      await cloneBriefly(trees, source, path, signal);
       const hasDisk = volume.type === 'virtual-machine' || (volume.content ?? 'filesystem') !== 'filesystem';
       return { path, disk: hasDisk ? await diskIn(path) : undefined, release };
     } catch (error) {

@@ -17,6 +17,7 @@ import {
   sourcePath,
   volumePath,
 } from '../layout/volume-layout.js';
+import { cloneBriefly } from '../trees/trees.js';
 import { receiveDisk, sendDisk } from '../transport/disk-transfer.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
@@ -61,7 +62,7 @@ export class TreeTransfers implements Transfers {
     if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order);
     const still = this.parts.pools.stagingPath(pool, 'send');
     try {
-      await trees.clone(path, still, order.signal);
+      await cloneBriefly(trees, path, still, order.signal);
       await this.sendTree(still, from, pool, order);
     } finally {
       await trees.discard(still);

@@ -40,6 +40,8 @@ export interface Trees {
   copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** As {@link copy}, from any tree of this pool, such as a staged one. */
   clone(from: string, path: string, signal: AbortSignal): Promise<void>;
+  /** As {@link clone}, for a tree that is only read and then discarded. It ignores a pool's wish for whole copies. Default: `clone`. */
+  cloneBriefly?(from: string, path: string, signal: AbortSignal): Promise<void>;
   /** As {@link clone}, from an unpacked image, which never changes and is cloned often. */
   cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** Whether a clone takes the same short time whatever it holds. */
@@ -78,3 +80,7 @@ export interface Trees {
    */
   discard(path: string): Promise<void>;
 }
+
+/** See {@link Trees.cloneBriefly}. */
+export const cloneBriefly = (trees: FileTrees, from: string, path: string, signal: AbortSignal): Promise<void> =>
+  (trees.cloneBriefly ?? trees.clone).call(trees, from, path, signal);

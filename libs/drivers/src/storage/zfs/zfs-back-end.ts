@@ -274,15 +274,16 @@ async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees,
   const withSnapshots = found.filter((one) => isForeignSnapshot(pool, one)).map(({ name }) => datasetPart(name));
   const kept = new Set(withSnapshots.filter((name) => isBuried(pool, name)));
   const isOfVolume = (name: string): boolean => (pathOf(pool, name) ?? pathOf(disksOf(pool), name)) !== undefined;
-  for (const { name, clones } of found) {
+  const isStaged = (name: string): boolean => dirname(name) === join(deleted, STAGING.slice(1));
+  for (const { name, clones, isDoomed } of found) {
     const dataset = datasetPart(name);
     await reporting(onProblem, `Failed to remove the leftover "${name}"`, async () => {
-      if (name === dataset && dirname(name) === join(deleted, STAGING.slice(1))) {
+      if (name === dataset && isStaged(name)) {
         // Snapshots in block mode are mounted through staged clones.
         for (const folder of [STAGING, ...SNAPSHOT_FOLDERS]) await unmountPlace(join(pool.path, folder));
         await trees.destroy(name);
         gone.add(name);
-      } else if (name.includes(`@${COPY_SNAPSHOT}`) && isTemporary(name) && clones.length === 0) {
+      } else if (name.includes(`@${COPY_SNAPSHOT}`) && isTemporary(name) && !isDoomed && clones.every(isStaged)) {
         if (!name.startsWith(`${deleted}/`) && isOfVolume(dataset)) await zfs('destroy', '-r', '-d', name);
       } else if (name === dataset && isBuried(pool, name) && !kept.has(name)) await trees.unearth(name);
     });

@@ -127,6 +127,11 @@ export class ZfsTrees implements FileTrees {
     });
   }
 
+  async cloneBriefly(from: string, path: string, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    await this.withSnapshot(from, (snapshot) => this.cloneSnapshot(snapshot, path));
+  }
+
   async cloneImage(image: string, path: string, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const snapshot = `${this.datasetOf(image)}@${IMAGE_SNAPSHOT}`;
