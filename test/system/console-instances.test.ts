@@ -295,7 +295,7 @@ withBrowser('instances in the console', () => {
     ).toBe(0);
     await viewer.click('web');
     await viewer.click('Configuration');
-    expect(await names('link', '.tabs')).toEqual(['Overview', 'Configuration', 'Devices', 'Snapshots', 'Backups', 'Logs']);
+    expect(await names('link', '.tabs')).toEqual(['Overview', 'Configuration', 'Devices', 'Snapshots', 'Backups', 'Replication', 'Logs']);
     expect(await viewer.page.getByLabel('limits.cpu', { exact: true }).isEditable()).toBe(false);
     expect(await names('button', 'main')).toEqual([]);
     await viewer.close();

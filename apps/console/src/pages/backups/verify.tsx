@@ -1,8 +1,9 @@
 import { type ReactNode, useState } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { BackupCheck, BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
-import { OperationError } from '@incus/client/api-error.js';
-import { type Progress, request } from '../../api/requests.js';
+import { path } from '@incus/client/calls.js';
+import { client } from '../../api/client.js';
+import { type Progress, progressOf } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
 import { incus, projectFlag } from '../../text/commands.js';
 import { countOf } from '../../text/format.js';
@@ -29,12 +30,19 @@ export function VerifyRepository({ name, repairs = false }: { readonly name: str
   const [repair, setRepair] = useState(repairs);
   const body: BackupRepositoryVerifyPost = { restore, repair, name: restore ? instance.trim() : '' };
   const verify = async (onProgress: Progress): Promise<void> => {
+    const { envelope } = await client.call('POST', repositoryUrl(name, '/verify', { project }), { body });
+    const started = envelope.metadata as Operation;
     try {
-      const done = await request<Operation>('POST', repositoryUrl(name, '/verify', { project }), body, { onProgress });
+      const done = await client.wait(started, { onProgress: (state) => onProgress(progressOf(state)) });
       openDialog(<Checks name={name} checks={checksOf(done)} />);
     } catch (error) {
-      if (!(error instanceof OperationError) || checksOf(error.operation).length === 0) throw error;
-      openDialog(<Checks name={name} checks={checksOf(error.operation)} error={error} />);
+      // The wait for a failed operation answers with the error alone.
+      const checks = await client.get<Operation>(path`/1.0/operations/${started.id}`).then(
+        ({ value }) => checksOf(value),
+        () => [],
+      );
+      if (checks.length === 0) throw error;
+      openDialog(<Checks name={name} checks={checks} error={error} />);
     }
   };
   return (
@@ -78,7 +86,7 @@ function Checks({
 }: {
   readonly name: string;
   readonly checks: readonly BackupCheck[];
-  readonly error?: Error;
+  readonly error?: unknown;
 }): ReactNode {
   return (
     <Dialog title={`Verification of ${name}`} isWide>

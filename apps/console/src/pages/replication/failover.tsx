@@ -65,7 +65,11 @@ export function FailOver({ replication: opened }: { readonly replication: Instan
     );
   const loss = `up to ${formatSpan(copy.age_seconds)} of changes: all that ${name} has written since ${formatTime(copy.taken_at)}`;
   return isLost ? (
-    <ConfirmDialog {...form} typed={name} loses={[loss]}>
+    <ConfirmDialog
+      {...form}
+      typed={name}
+      loses={[loss, `what it writes from now until the lease of ${location} has run out, if it still runs there`]}
+    >
       <p className="muted">
         {location} does not answer. When its lease has run out, the copy on {copy.member} takes over. If {location} returns, its newer data
         is kept as a snapshot.
