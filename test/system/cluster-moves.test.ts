@@ -96,3 +96,14 @@ test('a daemon killed in a move leaves the instance whole on one member', async 
   member(2).ok(['move', 'c1', '--target', last]);
   expect(location()).toBe(last);
 }, 600_000);
+
+test('a request for all instances reaches those of the other members', () => {
+  member(2).ok(['project', 'create', 'all', '-c', 'features.profiles=false']);
+  const ok = (...args: string[]): string => member(2).ok([...args, '--project', 'all']);
+  for (const name of ['m1', 'm2', 'm3']) ok('init', '--empty', name, '--target', name);
+  ok('start', 'm2');
+  ok('start', '--all');
+  expect(ok('list', '--format', 'csv', '--columns', 'sL')).toBe('RUNNING,m1\nRUNNING,m2\nRUNNING,m3\n');
+  ok('stop', '--all', '--force');
+  expect(ok('list', '--format', 'csv', '--columns', 's')).toBe('STOPPED\n'.repeat(3));
+});

@@ -152,6 +152,7 @@ import { InstanceUpdateController } from './instance-update.controller.js';
 import { RebuildPlanner } from './rebuild/rebuild-planner.js';
 import { RebuildWriter } from './rebuild/rebuild-writer.js';
 import { RecoveryWriter } from './recover/recovery-writer.js';
+import { RemotePower } from './lifecycle/remote-power.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -261,6 +262,7 @@ import { RecoveryWriter } from './recover/recovery-writer.js';
     MaintenancePower,
     PowerMachine,
     PowerOperations,
+    RemotePower,
     PowerTurns,
     StopRecords,
     GuestBoot,

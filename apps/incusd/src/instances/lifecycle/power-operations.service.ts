@@ -12,6 +12,7 @@ import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { actionOf, DESCRIPTIONS, waitsForGuest } from './power-actions.js';
+import { RemotePower } from './remote-power.js';
 
 /** Validates the power requests of the API and runs them as operations. A refused request creates no operation. */
 @Injectable()
@@ -22,6 +23,7 @@ export class PowerOperations {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
+    @Inject(RemotePower) private readonly remote: RemotePower,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
@@ -32,12 +34,17 @@ export class PowerOperations {
 
   /** `PUT /1.0/instances`: changes the instances in parallel, skips those in the wanted state, and reports all failures together. */
   changeAll(caller: Caller, all: readonly InstanceRecord[], put: InstanceStatePut): Operation {
-    const instances = all.filter(({ id }) => this.needs(id, actionOf(put)));
+    const instances = all.filter((one) => !this.remote.isRemote(one) && this.needs(one.id, actionOf(put)));
+    const others = all.filter((one) => this.remote.isRemote(one));
     return this.begin(caller, caller.project, instances, put, async (signal) => {
-      const results = await Promise.allSettled(instances.map((instance) => this.power.apply(caller, instance, put, signal)));
+      const [results, elsewhere] = await Promise.all([
+        Promise.allSettled(instances.map((instance) => this.power.apply(caller, instance, put, signal))),
+        this.remote.change(caller, others, put, signal).catch((error: unknown) => [messageOf(error)]),
+      ]);
       const failures = results.flatMap((result, index) =>
         result.status === 'rejected' ? [`${instances[index]?.name ?? ''}: ${messageOf(result.reason)}`] : [],
       );
+      failures.push(...elsewhere);
       if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
     });
   }
