@@ -56,7 +56,7 @@ export interface RepositoryBackup {
   created_at: string;
   /** Of the files or the disk. */
   size: number;
-  /** Of files: the bytes that its last pass added to the repository. Of disks: the bytes of its new blocks, before compression. */
+  /** Of files: the bytes that it added to the repository. Of disks: the bytes of its new blocks, before compression. */
   added: number;
 }
 

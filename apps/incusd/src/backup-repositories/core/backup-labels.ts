@@ -22,6 +22,12 @@ export const asDraft = ({ host, tags }: SnapshotLabels): SnapshotLabels => ({
   tags: tags.map((tag) => (tag === BACKUP_TAG ? DRAFT_TAG : tag)),
 });
 
+/** For a backup that builds on a draft, which has added most of its data. */
+export const afterDraft = ({ host, tags }: SnapshotLabels, addedBytes: number): SnapshotLabels => ({
+  host,
+  tags: [...tags, `incus-drafted=${addedBytes}`],
+});
+
 /** Undefined for a snapshot of another program. */
 export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot): RepositoryBackup | undefined {
   const fields = new URLSearchParams(tags.filter((tag) => tag.startsWith('incus-')).join('&'));
@@ -38,6 +44,6 @@ export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot):
     location: field('member'),
     created_at: time,
     size,
-    added,
+    added: added + (Number(field('drafted')) || 0),
   };
 }

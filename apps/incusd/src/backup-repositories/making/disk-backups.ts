@@ -62,7 +62,7 @@ export class DiskBackups {
           signal,
           onProgress: progress.step('Reading the disk'),
         });
-        const shown = { onProgress: progress.step('Backing up the disk'), onLocked: progress.onLocked };
+        const shown = { onProgress: progress.step('Storing blocks'), onLocked: progress.onLocked };
         const saved = await saveDisk(restic, { ...described, ...shown, moment, time, blocks, earlier, sideFiles, signal });
         await keep(blocks);
         return saved;

@@ -5,7 +5,7 @@ import { cleanMappedPages, hasChangedLittle, markChangedFiles } from '@incus/dri
 import { type FilesOrder, MissingParent, type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { refOf } from '../../storage/volume-names.js';
-import { asDraft } from '../core/backup-labels.js';
+import { afterDraft, asDraft } from '../core/backup-labels.js';
 import type { Subject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
 import { type Description, SubjectDescriptions } from './subject-descriptions.js';
@@ -14,6 +14,7 @@ import { SubjectHolds } from './subject-holds.js';
 /** With fewer changes, a pass ahead of the frozen one would hardly shorten the freeze. */
 const LITTLE_BYTES = 32 * 1024 ** 2;
 const SHORT_HOLD_MS = 10_000;
+const WATCH_MS = 2_000;
 const FREEZE_MS_MAX = 300_000;
 
 class HeldTooLong extends Fault {
@@ -77,13 +78,28 @@ export class FileBackups {
     }
     const draftAt = new Date();
     if (this.freezes(described)) await cleanMappedPages(directory, signal);
-    const draft = await saveOrBeginAnew(order, { ...common, labels: asDraft(common.labels), source: 'changing' });
-    const saved = await this.held(described.subject, { ...order, full: false, parent: draft.id }, draftAt);
+    const draft = await this.whileHere(described.subject, signal, (watched) =>
+      saveOrBeginAnew(order, { ...common, labels: asDraft(common.labels), source: 'changing', signal: watched }),
+    );
+    const saved = await this.held(described.subject, { ...order, full: false, parent: draft.id }, { at: draftAt, added: draft.added });
     return { ...saved, added: saved.added + draft.added };
   }
 
-  /** @param draftAt When the draft began that this pass builds on. Undefined: it is only a short try without one. */
-  private async held(subject: Subject, order: BackupOrder, draftAt: Date | undefined): Promise<SavedSnapshot> {
+  /** Ends `work` when the subject is deleted, renamed or moved. */
+  private async whileHere<T>(subject: Subject, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const gone = new AbortController();
+    const timer = setInterval(() => {
+      try {
+        this.descriptions.of(subject);
+      } catch (error) {
+        gone.abort(error);
+      }
+    }, WATCH_MS);
+    return work(AbortSignal.any([signal, gone.signal])).finally(() => clearInterval(timer));
+  }
+
+  /** @param draft What this pass builds on, and when that began. Undefined: it is only a short try without one. */
+  private async held(subject: Subject, order: BackupOrder, draft: { at: Date; added: number } | undefined): Promise<SavedSnapshot> {
     const described = this.descriptions.of(subject);
     const common = filesOrder(described, order);
     const late = new AbortController();
@@ -93,11 +109,11 @@ export class FileBackups {
       this.holds.inTurn(subject, async () => {
         const now = this.descriptions.of(subject);
         const freezes = this.freezes(now);
-        const limitMs = draftAt === undefined ? SHORT_HOLD_MS : freezes ? FREEZE_MS_MAX : undefined;
+        const limitMs = draft === undefined ? SHORT_HOLD_MS : freezes ? FREEZE_MS_MAX : undefined;
         const timer = limitMs === undefined ? undefined : setTimeout(() => late.abort(new HeldTooLong(limitMs)), limitMs);
         const work = async (): Promise<void> => {
           if (freezes) await cleanMappedPages(common.directory, signal);
-          if (draftAt !== undefined && quiesces(now)) await markChangedFiles(common.directory, draftAt, signal);
+          if (draft !== undefined && quiesces(now)) await markChangedFiles(common.directory, draft.at, signal);
           await attempt();
         };
         try {
@@ -112,7 +128,8 @@ export class FileBackups {
     const source = mayChange ? 'changing' : this.freezes(described) ? 'frozen' : 'still';
     // Most of the flush happens before the freeze.
     if (source === 'frozen') await cleanMappedPages(common.directory, signal);
-    return saveFiles(order.restic, { ...common, source, around, signal });
+    const labels = draft === undefined ? common.labels : afterDraft(common.labels, draft.added);
+    return saveFiles(order.restic, { ...common, labels, source, around, signal });
   }
 
   private freezes(described: Description): boolean {
@@ -133,5 +150,5 @@ const filesOrder = (
   { full, parent, progress, signal }: BackupOrder,
 ): Omit<FilesOrder, 'source'> => ({
   directory: pool.driver.volumes.path(pool.spec, refOf(volume)),
-  ...{ labels, index, full, parent, signal, onProgress: progress.step('Backing up files'), onLocked: progress.onLocked },
+  ...{ labels, index, full, parent, signal, onProgress: progress.step('Reading files'), onLocked: progress.onLocked },
 });

@@ -71,7 +71,7 @@ export class BackupRestores {
       (hasDisk: boolean): Fill =>
       (directory, target) =>
         restoreVolume(restic, {
-          ...{ snapshot: backup.id, directory, signal, onProgress: progress.step('Restoring') },
+          ...{ snapshot: backup.id, directory, signal, onProgress: progress.step('Writing') },
           disk: hasDisk ? { target, bytes: backup.size } : undefined,
         });
     // Rights were judged by the tags.
