@@ -143,4 +143,5 @@ test('a trial restore starts a copy and leaves nothing; backups with a damaged p
   writeFileSync(largest, content.fill(0, 100_000, 100_050));
   expect(incus.refused('backup verify offsite')).toContain('It cannot be read, and is no longer listed');
   expect(incus.backups('offsite').map(({ name }) => name)).toEqual(['data']);
+  expect(incus.job('web')?.status).toBe('failed');
 });

@@ -16,6 +16,7 @@ import type { WorkOrder } from '../core/work-order.js';
 import { TrialRestores } from '../restoring/trial-restores.js';
 import { SourceChecks } from './source-checks.js';
 import { Findings } from '../jobs/job-claims.js';
+import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backup-jobs.repository.js';
 
 type Report = (check: BackupCheck) => void;
 
@@ -116,6 +117,9 @@ export class RepositoryVerifier {
     return this.store.transaction(async (tx) => {
       const known = findBackupRepository(tx, repository.name)?.damage?.backups ?? [];
       setRepositoryDamage(tx, repository.id, damage && { text: damage.text, backups: [...new Set([...known, ...damage.backups])] });
+      for (const job of listBackupJobs(tx))
+        if (job.repositoryId === repository.id && job.backup && damage?.backups.some((id) => id.startsWith(job.backup ?? '')))
+          updateBackupJob(tx, { ...job, backup: '', error: 'A verification could not read its last backup' });
     });
   }
 }
