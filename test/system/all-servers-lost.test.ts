@@ -35,6 +35,7 @@ test('a new server takes the place of a lost one, from its repository and passwo
   ok('backup create offsite web');
   ok('config set web user.set=later');
   ok('backup create offsite --server');
+  const writer = ok('backup repository get offsite volatile.writer');
   ok('stop web --force');
   await server.discard();
 
@@ -54,6 +55,7 @@ test('a new server takes the place of a lost one, from its repository and passwo
   expect(ok('list home: -f csv -c ns,config:user.set')).toBe('web,RUNNING,later\n');
   expect(ok('exec web -- cat /root/note')).toBe('root\n');
   expect(ok('config get user.site')).toBe('north\n');
+  expect(ok('backup repository get offsite volatile.writer')).toBe(writer);
   expect(ok('image list -f csv')).toBe('');
   expect(incus('backup recover data').stderr).toContain('No recovery is in progress');
 }, 180_000);

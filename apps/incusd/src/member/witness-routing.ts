@@ -12,6 +12,7 @@ const OF_SERVERS: ReadonlyMap<string, string> = new Map([
   ['network-allocations', 'networks'],
   ['network-integrations', 'networks'],
   ['network-zones', 'networks'],
+  ['x-backup-recovery', 'backups'],
   ['x-backup-repositories', 'backups'],
   ['profiles', 'instances'],
   ['projects', 'instances'],

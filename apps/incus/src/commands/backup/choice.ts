@@ -55,6 +55,9 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
     throw new Error(
       `Members ${members.map(quoted).join(' and ')} have backed up different volumes of this name. Choose one with --id from "incus backup list"`,
     );
+  const newest = backups.slice(backups.findIndex(({ series }) => series === backups.at(-1)?.series));
+  if (subject.type === 'server' && newest.some(({ series }) => series !== newest[0]?.series))
+    throw new Error('Several servers or clusters back up to this repository. Choose a backup with --id from "incus backup list --server"');
   const endMs = at === '' ? Infinity : endOfTime(at);
   const found = backups.findLast((backup) => Date.parse(backup.created_at) <= endMs);
   if (found === undefined)

@@ -64,6 +64,8 @@ what is left. Scheduled backups and pruning are paused until it has succeeded.`,
       throw new Error(
         `The recovery is not finished: ${failures} of its steps failed, and scheduled backups stay paused. Remove the causes and run this command again, or use --give-up`,
       );
+    if (body.skipped_repositories.length > 0 && !flags['give-up'])
+      throw new Error('The recovery is not finished, because a repository was skipped. If that is lost for good, add --give-up');
     await client.delete(RECOVERY_URL);
     if (!cli.quiet) printLine('The recovery is finished, and scheduled backups resume');
   },

@@ -11,6 +11,7 @@ import { quoted } from '../../output/go-text.js';
 import { clearProgress, Progress } from '../../output/progress.js';
 import { printErrorLine, printLine } from '../../output/stdio.js';
 import { REPOSITORY } from './repository-kind.js';
+import { ApiError, OperationError } from '@incus/client/api-error.js';
 
 export const RECOVERY_URL = '/1.0/x-backup-recovery';
 
@@ -80,7 +81,15 @@ export class RecoveryRun {
       await watchOperation(client.useTarget(target), progress, { method: 'POST', url, body });
       this.say(`Restored ${labelOf(step)}${target === '' ? '' : ` on ${target}`} as of ${localDate(backup.created_at)}`);
     }
-    if (settings !== null) await applySettings(step.type === 'custom' ? client.useTarget(target) : client, step, settings);
+    if (settings !== null)
+      await applySettings(step.type === 'custom' ? client.useTarget(target) : client, step, settings).catch(async (cause: unknown) => {
+        // A refusal would be the same in every run.
+        if (!(cause instanceof OperationError || (cause instanceof ApiError && cause.status === 400))) throw cause;
+        await this.report(step.id, 'restored');
+        throw new Error(
+          `${messageOf(cause)}. It keeps the settings of its backup. Set what you need of these: ${JSON.stringify(settings)}`,
+        );
+      });
     await this.report(step.id, step.starts ? 'restored' : 'done');
   }
 

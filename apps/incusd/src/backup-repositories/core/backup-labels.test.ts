@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
-import { backupOf, labelsOf } from './backup-labels.js';
+import { backupOf, labelsOf, withoutRivals } from './backup-labels.js';
 import { seriesOf } from './subjects.js';
 
 const SNAPSHOT = { id: 'a', time: '', size: 0, added: 0 };
@@ -19,4 +19,9 @@ test('every name survives as a tag, and cannot pose as another field', () => {
 
 test('a snapshot of another program is no backup', () => {
   expect(backupOf({ ...SNAPSHOT, host: 'laptop', tags: ['incus'] })).toBeUndefined();
+});
+
+test('a recovery takes the backups of a predecessor, but not those of a server that writes beside us', () => {
+  const snapshots = ['old', 'own', 'rival', 'own'].map((writer) => ({ ...SNAPSHOT, host: '', tags: [writer] }));
+  expect(withoutRivals(snapshots, ['own']).flatMap(({ tags }) => tags)).toEqual(['old', 'own', 'own']);
 });

@@ -47,3 +47,13 @@ export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot):
     added: added + (Number(field('drafted')) || 0),
   };
 }
+
+/**
+ * Leaves out what other servers have written since this writer began, such as a test server with a copy of an instance. Earlier backups may
+ * be those of a predecessor. @param snapshots Oldest first.
+ */
+export function withoutRivals(snapshots: readonly ResticSnapshot[], ownTags: readonly string[]): ResticSnapshot[] {
+  const isOwn = ({ tags }: ResticSnapshot): boolean => ownTags.every((tag) => tags.includes(tag));
+  const first = snapshots.findIndex(isOwn);
+  return snapshots.filter((snapshot, index) => first < 0 || index < first || isOwn(snapshot));
+}

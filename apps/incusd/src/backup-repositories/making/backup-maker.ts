@@ -12,6 +12,9 @@ import type { BackupOrder } from '../core/work-order.js';
 import { ServerBackups } from '../server/server-backups.js';
 import { DiskBackups } from './disk-backups.js';
 import { FileBackups } from './file-backups.js';
+import { forgetSnapshots } from '@incus/drivers/restic/restic-upkeep.js';
+
+const DISCARD_MS = 20_000;
 
 /** Makes one backup. A subject that is undefined is the control plane. */
 @Injectable()
@@ -33,8 +36,7 @@ export class BackupMaker {
     const { name: repository } = order.repository;
     const saving = subject === undefined ? this.server.save(order) : (hasDisk(subject) ? this.disks : this.files).save(subject, order);
     const saved = await saving.catch(async (error: unknown) => {
-      if (error instanceof IncompleteSnapshot)
-        await this.store.transaction(async (tx) => changeIncomplete(tx, repository, (ids) => [...ids, error.id]));
+      if (error instanceof IncompleteSnapshot) await this.discard(error.id, order);
       throw error;
     });
     // A verification may have found damage meanwhile.
@@ -52,6 +54,15 @@ export class BackupMaker {
       size: saved.size,
       added: saved.added,
     };
+  }
+
+  /** Removing it needs the repository's exclusive lock. If that is not to be had soon, the next prune does it. */
+  private async discard(id: string, { repository, restic }: BackupOrder): Promise<void> {
+    const change = (how: (ids: readonly string[]) => readonly string[]): Promise<void> =>
+      this.store.transaction(async (tx) => changeIncomplete(tx, repository.name, how));
+    await change((ids) => [...ids, id]);
+    const [removal] = await Promise.allSettled([forgetSnapshots(restic, [id], { signal: AbortSignal.timeout(DISCARD_MS) })]);
+    if (removal.status === 'fulfilled') await change((ids) => ids.filter((other) => other !== id));
   }
 
   /** restic does not store again what its index has, so a new backup may consist of damaged data. */

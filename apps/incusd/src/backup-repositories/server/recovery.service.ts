@@ -24,7 +24,7 @@ import type { Caller } from '../../access/caller.js';
 import { ALONE, type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { isDamaged } from '../core/backup-catalog.js';
-import { BACKUP_TAG, backupOf } from '../core/backup-labels.js';
+import { BACKUP_TAG, backupOf, withoutRivals } from '../core/backup-labels.js';
 import { ResticRunner } from '../core/restic-runner.js';
 import { checkMoves, configAt, joinedNode, recoverMember } from './recovered-members.js';
 import { type FoundBackup, notBack, type RecoveryFacts, recoverySteps } from './recovery-steps.js';
@@ -98,7 +98,7 @@ export class RecoveryService {
           throw faultFrom(`Cannot list the backups in ${quote(name)}. If it is lost too, use --skip-repository ${name}`, cause);
         });
       found.push(
-        snapshots.flatMap((snapshot) => {
+        withoutRivals(snapshots, restic.tags).flatMap((snapshot) => {
           const backup = backupOf(snapshot);
           const isUsable = backup !== undefined && backup.type !== 'server' && !isDamaged(repository, backup.id);
           return isUsable ? [{ ...backup, repository: name, series: snapshot.host }] : [];

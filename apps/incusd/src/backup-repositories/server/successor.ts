@@ -21,6 +21,7 @@ import { joinHint, lossNotices, lostContent } from './lost-content.js';
 import { concreteAddress } from './recovered-members.js';
 import { ownCreationConfig, type Pool, poolProblems, withLostKeys } from './recovered-pools.js';
 import { contentMark, DATABASE_FILE, MANIFEST_FILE, parseManifest, type StagedSuccessor, SUCCESSOR_FILE } from './server-files.js';
+import { WRITER_KEY } from '../core/repository-config.js';
 
 function refuse(problems: readonly string[]): void {
   if (problems.length > 0) throw conflict(['This server cannot take the place of the lost ones:', ...problems].join('\n - '));
@@ -75,7 +76,9 @@ export class Successor {
     this.requireEmpty();
     const beganAt = new Date().toISOString();
     const pools = this.presentPools().map((pool) => withLostKeys(pool, lost.pools));
-    prepareForSuccessor(file, { nodeId: self.id, address, pools, repository: { ...repository, name: manifest.repository } }, [
+    // The former writer stays, so that its backups go on expiring.
+    const { [WRITER_KEY]: _writer, ...config } = repository.config;
+    prepareForSuccessor(file, { nodeId: self.id, address, pools, repository: { ...repository, config, name: manifest.repository } }, [
       { kind: 'recovery', backedUpAt: manifest.createdAt, beganAt, notices: lost.notices },
       ...lost.items,
     ]);
