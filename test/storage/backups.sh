@@ -37,7 +37,7 @@ for kind in $KINDS; do
   incus start other
   incus backup create offsite "$container" >/dev/null &
   backup=$!
-  until restic=$(pgrep -P "$daemon" -f '^[^ ]*restic .*backup --json'); do kill -0 "$backup"; sleep 0.2; done
+  until restic=$(pgrep -f '^[^ ]*restic .*backup --json'); do kill -0 "$backup"; sleep 0.2; done
   kill -STOP "$restic"
   incus delete --force other
   incus storage volume delete "$kind" spare

@@ -47,6 +47,12 @@ test('a repository is stored only if it opens, and never shows its secrets', () 
   expect(incus.ok('backup repository list --format csv')).toBe('');
   incus.ok(`backup repository create offsite ${url} --password-file -`);
   expect(incus.refused('backup repository set-secrets offsite --password-file -', 'wrong')).toContain('does not open with this password');
+  const path = '/1.0/x-backup-repositories/offsite';
+  const before = JSON.parse(incus.ok('query', path)) as object;
+  for (const patch of [{}, { description: 'far away' }]) {
+    incus.ok(`query ${path} -X PATCH -d`, JSON.stringify(patch));
+    expect(JSON.parse(incus.ok('query', path))).toEqual({ ...before, ...patch });
+  }
   expect(incus.ok('backup repository show offsite') + incus.daemon.log).not.toContain(PASSWORD);
 });
 

@@ -25,7 +25,7 @@ const VM_TESTS = [
   ...SYSTEM_VM_TESTS,
   ...['disk-moments', 'vm-arm64', 'vm-hardware', 'vm-saved-state'].map((name) => `test/release/${name}.test.ts`),
 ];
-const CONSOLE_TESTS = ['admin', 'instances', 'login', 'resources', 'screen'].map((name) => `test/system/console-${name}.test.ts`);
+const CONSOLE_TESTS = ['instances', 'login', 'resources', 'screen'].map((name) => `test/system/console-${name}.test.ts`);
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'
   .split(' ')
@@ -80,8 +80,8 @@ export const STAGES = [
   { ...hostTests('etcd'), projects: ['system'], files: ETCD_TESTS, environment: { INCUS_TEST_LOG: 'etcd' }, onRequest: true },
   {
     ...hostTests('console'),
-    projects: ['system'],
-    files: CONSOLE_TESTS,
+    projects: ['system', 'release'],
+    files: [...CONSOLE_TESTS, 'test/release/console-admin.test.ts'],
     environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
     onRequest: true,
   },

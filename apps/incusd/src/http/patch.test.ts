@@ -34,6 +34,8 @@ const PATCHED: Readonly<Record<string, readonly [path: string, patch: object]>> 
 const ELSEWHERE = [
   // Needs real firmware: `machine-nvram-nbd.test.ts`.
   '/instances/{instance}/nvram',
+  // Needs restic: `test/system/backup-repositories.test.ts`.
+  '/x-backup-repositories/{nothing}',
   // Only its configuration is merged, as in Incus: `network-acls.test.ts`.
   '/network-acls/{nothing}',
   '',
