@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync } from 'node:fs';
 import { mountPointsBelow } from '@incus/drivers/host/mount.js';
 import type { Capture } from '@incus/drivers/storage/contract/snapshots.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
@@ -60,7 +59,8 @@ async function outlivesChanges(bed: Bed, volume: VolumeSpec): Promise<void> {
   await first.release();
   await second.release();
   assert.deepEqual(await objectsIn(bed), empty);
-  assert.deepEqual(readdirSync(dirname(path)), []);
+  // Other cases leave trees of their own in this pool's staging directory.
+  assert.deepEqual([path, second.path].filter(existsSync), []);
 }
 
 async function crashesLeaveNothing(bed: Bed, volume: VolumeSpec): Promise<void> {
