@@ -53,7 +53,7 @@ export async function listSnapshots(restic: Restic, tags: readonly string[], sig
     .sort((a, b) => a.time.localeCompare(b.time) || a.id.localeCompare(b.id));
 }
 
-/** For short commands, which somebody waits for. @throws Fault `unavailable` when they take too long */
+/** Limits the time of a short command. @throws Fault `unavailable` when they take too long */
 export async function inTime<T>(restic: Restic, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const late = new AbortController();
   const fault = new Fault('unavailable', `${restic.shown} did not answer within ${LIST_MS_MAX / 1000} s`);

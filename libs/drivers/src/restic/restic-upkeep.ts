@@ -29,7 +29,7 @@ export const openRepository = (restic: Restic, signal: AbortSignal): Promise<voi
 export const removeStaleLocks = (restic: Restic, signal: AbortSignal): Promise<void> =>
   inTime(restic, signal, (bounded) => restic.run(['unlock'], { signal: bounded }));
 
-/** Opens the repository, or creates it where there is none. @throws ResticFault */
+/** Opens the repository, and creates it if it does not exist. @throws ResticFault */
 export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise<void> {
   try {
     await openRepository(restic, signal);

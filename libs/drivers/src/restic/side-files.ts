@@ -6,7 +6,7 @@ import { DISK_FILE } from '../disk/disk-file.js';
 import { ifPresent } from '../host/if-present.js';
 import type { TreeEntry } from './served-tree.js';
 
-/** The disk is read apart, and a backup has no saved memory. The daemon writes `backup.yaml` and the agent's `config` anew. */
+/** The disk is read separately, and a backup has no saved memory. The daemon writes `backup.yaml` and the agent's `config` anew. */
 const LEFT_OUT: ReadonlySet<string> = new Set([DISK_FILE, 'state', 'backup.yaml', 'config', 'lost+found', '.zfs']);
 /** They are held in memory. The NVRAM of an arm64 VM has 64 MiB. */
 const BYTES_MAX = 160 * 1024 ** 2;

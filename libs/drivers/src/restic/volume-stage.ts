@@ -13,7 +13,7 @@ mkdir "$stage/${VOLUME_NAME}"
 cp -- "$index" "$stage/${INDEX_NAME}"
 mount --bind -- "$volume" "$stage/${VOLUME_NAME}"
 mount -o "remount,bind,nosymfollow,nodev,nosuid,noexec,$options" "$stage/${VOLUME_NAME}"
-# Unmounting fails for what the host has unmounted meanwhile.
+# Unmounting fails for what the host has already unmounted.
 [ -z "$folders" ] || findmnt --list --noheadings --output TARGET | grep -F -- "$folders" | tac |
   xargs -r -d '\\n' umount --lazy --quiet --internal-only --no-canonicalize -- || true
 cd "$stage"

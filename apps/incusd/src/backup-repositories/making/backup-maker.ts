@@ -39,7 +39,7 @@ export class BackupMaker {
       if (error instanceof IncompleteSnapshot) await this.discard(error.id, order);
       throw error;
     });
-    // A verification may have found damage meanwhile.
+    // A verification may have found damage during this backup.
     if (this.store.readNow((view) => findBackupRepository(view, repository))?.damage !== undefined) await this.prove(saved, order);
     const { type, project, name, pool } = subject ?? SERVER_NAME;
     return {

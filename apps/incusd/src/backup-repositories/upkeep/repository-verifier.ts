@@ -54,7 +54,7 @@ export class RepositoryVerifier {
     let damage = await checkRepository(restic, run);
     let note = '';
     if (damage !== undefined) {
-      // At once: the search below takes long, and new backups must not build on damaged data meanwhile.
+      // Recorded before the long search below, so that new backups are read back during it.
       await this.record(order, { text: damage.text, backups: [] });
       if (repairs) await dropDamagedData(restic, damage, run);
       const lost = await this.unreadable(damage, order, repairs, report);
@@ -112,7 +112,7 @@ export class RepositoryVerifier {
     }
   }
 
-  /** Backups stay on record until the repository is sound: a job may have added one meanwhile. */
+  /** Backups stay on record until the repository is sound: a job may have added one during the search. */
   private record({ repository }: WorkOrder, damage: RepositoryDamage | undefined): Promise<void> {
     return this.store.transaction(async (tx) => {
       const known = findBackupRepository(tx, repository.name)?.damage?.backups ?? [];
