@@ -23,12 +23,13 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage drivers images
+  'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage buckets drivers images
     instances profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
     healing health support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/apply': 'core kinds',
   'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
+  'apps/incusd/src/buckets': 'protocol objects core s3 backups',
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',

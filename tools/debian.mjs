@@ -56,6 +56,7 @@ export const TEST_PACKAGES = [
   'bzip2',
   'lz4',
   'prometheus',
+  's3cmd',
   // For the web console. Ubuntu has Chromium only as a snap: there its tests run if a browser is installed.
   ...(/^ID=debian$/m.test(osRelease()) ? ['chromium'] : []),
   ...['etcd-server', 'etcd-client'],

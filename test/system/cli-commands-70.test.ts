@@ -13,7 +13,6 @@ import { stockClient70 } from '../fixtures/daemon.js';
 const KNOWN_GAPS: Readonly<Record<string, string>> = {
   'admin os': 'Manages IncusOS, on which this server does not run',
   'completion powershell': 'The client completes in bash, zsh and fish',
-  'storage bucket': 'This server has no buckets',
 };
 
 interface StockCommand {

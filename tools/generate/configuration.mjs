@@ -26,6 +26,7 @@ const COMMANDS = {
   network_zone: 'incus network zone set ZONE KEY=VALUE',
   storage_dir: 'incus storage set POOL KEY=VALUE',
   storage_volume_dir: 'incus storage volume set POOL VOLUME KEY=VALUE',
+  storage_bucket_dir: 'incus storage bucket set POOL BUCKET KEY=VALUE',
   project: 'incus project set PROJECT KEY=VALUE',
   cluster: 'incus cluster set MEMBER KEY=VALUE',
   cluster_group: 'incus cluster group set GROUP KEY=VALUE',
@@ -51,6 +52,11 @@ const SECTIONS = [
   ...otherDrivers
     .filter(({ volumeKeys }) => Object.keys(volumeKeys.rules).length > 0)
     .map(({ name }) => /** @type {Section} */ ([`Custom volumes: ${name}`, `storage_volume_${name}`, ''])),
+  [
+    'Buckets',
+    'storage_bucket_dir',
+    'The same for all storage drivers. On local pools, a [bucket](buckets.md) also takes the `block.*`, `btrfs.*`, `lvm.*` and `zfs.*` keys of a custom volume.',
+  ],
   ['Projects', 'project', 'Restrictions apply while `restricted` is `true`.'],
   ['Cluster members', 'cluster', ''],
   ['Cluster groups', 'cluster_group', 'See [CPU models](vm-cpus.md#cpu-models).'],
@@ -92,7 +98,10 @@ function section([title, entity, note]) {
   return [`## ${title}`, `${command}${note}`.trim(), ...parts].filter((part) => part !== '').join('\n\n');
 }
 
-const shown = new Set([...SECTIONS.map(([, entity]) => entity), ...otherDrivers.map(({ name }) => `storage_volume_${name}`)]);
+const shown = new Set([
+  ...SECTIONS.map(([, entity]) => entity),
+  ...otherDrivers.flatMap(({ name }) => [`storage_volume_${name}`, `storage_bucket_${name}`]),
+]);
 const forgotten = Object.keys(configs).filter((entity) => !shown.has(entity));
 if (forgotten.length > 0) throw new Error(`tools/generate/configuration.mjs has no section for ${forgotten.join(', ')}`);
 

@@ -73,8 +73,8 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Server',
-    feature: 'The S3 listener for buckets, and profiling over HTTP',
-    instead: 'Leave their keys unset',
+    feature: 'Profiling over HTTP',
+    instead: 'Leave its key unset',
     files: ['server-config-update.service.ts'],
   },
 ];

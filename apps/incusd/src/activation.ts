@@ -31,6 +31,7 @@ function reasonToRun(paths: Settings['paths'], tell: (line: string) => void): st
   try {
     const config = local.config();
     if ((config['core.https_address'] ?? '') !== '') return 'core.https_address set';
+    if ((config['core.storage_buckets_address'] ?? '') !== '') return 'core.storage_buckets_address set';
     // Others count on its part of the database.
     if (local.logPlace().listen !== '') return 'cluster.https_address set';
   } finally {

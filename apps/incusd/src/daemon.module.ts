@@ -47,6 +47,7 @@ import { LocalStoreOf, StoreOf } from './store.port.js';
 import { VolumeUpdateModule } from './instances/volume-update.module.js';
 import { BackupRepositoriesModule } from './backup-repositories/backup-repositories.module.js';
 import { ApplyModule } from './apply/apply.module.js';
+import { BucketsModule } from './buckets/buckets.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -111,6 +112,7 @@ export const FEATURES = [
   ProfilesModule,
   ImagesApiModule,
   StorageModule,
+  BucketsModule,
   NetworksModule,
   NetworkAclsModule,
   InstancesModule,

@@ -82,6 +82,10 @@ import { ClusterCertificateReconciler } from './cluster/members/cluster-certific
 import { SyslogListener } from './events/syslog-listener.js';
 import { BackupScheduler } from './backup-repositories/backup-scheduler.js';
 import { ResticRunner } from './backup-repositories/core/restic-runner.js';
+import { BucketBackupKind } from './buckets/backups/bucket-backup-kind.js';
+import { BucketChanges } from './buckets/core/bucket-changes.js';
+import { OpenBuckets } from './buckets/core/open-buckets.js';
+import { BUCKETS_ADDRESS, S3Listener } from './buckets/s3/s3-listener.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -120,6 +124,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const backups = nest.get(BackupSweeper);
   const autostart = nest.get(InstanceAutostart);
   const https = nest.get(HttpsListener);
+  const s3 = nest.get(S3Listener);
   const dns = nest.get(DnsServer);
   const bgp = nest.get(BgpSpeaker);
   const snapshots = nest.get(SnapshotScheduler);
@@ -147,6 +152,13 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(PoolsReconciler),
     nest.get(VolumeRecovery),
     nest.get(DaemonStorageService),
+    nest.get(OpenBuckets),
+    nest.get(BucketChanges),
+    // Early, because a backup repository may be in a bucket of this server.
+    {
+      start: () => s3.listenOn(server.config()[BUCKETS_ADDRESS] ?? '').catch(logFailure('could not start the S3 listener')),
+      stop: () => s3.listenOn(''),
+    },
     nest.get(ResticRunner),
     nest.get(ImageSweeper),
     nest.get(ImageFetcher),
@@ -157,7 +169,10 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ForwardingWatch),
     nest.get(UplinkWatch),
 
-    { start: () => backups.start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind)]), stop: () => backups.stop() },
+    {
+      start: () => backups.start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind), nest.get(BucketBackupKind)]),
+      stop: () => backups.stop(),
+    },
     nest.get(InstanceRecovery),
     nest.get(HealthMonitor),
     nest.get(SharedInstances),

@@ -14,9 +14,3 @@ export interface KnownDifference {
   readonly comesAndGoes?: true;
   readonly reason: string;
 }
-
-/** How reasons of this kind begin, for the page that lists them apart. */
-export const LATER = 'Not built yet, and answered with 501: ';
-
-/** @param feature What an issue still open will build. Until then every request for it is answered 501 and changes nothing. */
-export const later = (feature: string): string => `${LATER}${feature}.`;

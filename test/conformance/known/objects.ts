@@ -1,4 +1,4 @@
-import { type KnownDifference, later } from './known-difference.js';
+import type { KnownDifference } from './known-difference.js';
 
 const NAMES =
   'Names that this project forbids everywhere: with control characters or NUL, or of more than 63 characters. 6.0 stores ' +
@@ -163,7 +163,6 @@ export const OBJECTS: readonly KnownDifference[] = [
     stock: '"not found"',
     reason: LATER_ROUTES,
   },
-  { exchange: 'storage: GET /1.0/storage-pools/sp/buckets/missing', at: '*', reason: later('storage buckets') },
   {
     exchange: 'networks: *',
     at: 'body.error',

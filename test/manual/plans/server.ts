@@ -65,6 +65,10 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
     setup: 'minimal_server; disk sdb; echo hello >notes.txt',
     steps: [{ at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' }],
   },
+  'docs/buckets.md': {
+    setup: 'minimal_server',
+    steps: [{ at: 'incus storage bucket import', after: 'incus storage bucket key list default photos-again | has gallery' }],
+  },
   'docs/health.md': { setup: 'minimal_server' },
   'docs/health-checks.md': { setup: 'minimal_server' },
   'docs/doctor.md': { setup: 'minimal_server' },

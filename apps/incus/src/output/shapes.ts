@@ -245,7 +245,7 @@ export const SHAPES = {
   StorageBucketKeysPost: '<StorageBucketKeyPut> name:s',
   StorageBucketKeyPut: 'description:s role:s access-key:s secret-key:s',
   StorageBucketKey: '<StorageBucketKeyPut> name:s',
-  StorageBucketBackup: 'name:s expires_at:t compression_algorithm:s',
+  StorageBucketBackup: 'name:s created_at:t expires_at:t',
   StorageBucketBackupsPost: 'name:s expires_at:t compression_algorithm:s',
   StorageBucketBackupPost: 'name:s',
   StorageVolumesPost: '<StorageVolumePut> name:s type:s source:StorageVolumeSource content_type:s',

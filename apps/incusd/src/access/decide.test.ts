@@ -149,10 +149,18 @@ describe('restricted callers', () => {
   });
 
   test('ask for all projects only where the list leaves out the others', () => {
-    for (const path of ['/1.0/instances', '/1.0/profiles', '/1.0/images', '/1.0/networks', '/1.0/storage-pools/p/volumes', '/1.0/events']) {
+    for (const path of [
+      '/1.0/instances',
+      '/1.0/profiles',
+      '/1.0/images',
+      '/1.0/networks',
+      '/1.0/storage-pools/p/volumes',
+      '/1.0/storage-pools/p/buckets',
+      '/1.0/events',
+    ]) {
       expect(verdict(LIMITED, 'GET', path, { all: true })).toBe('ok');
     }
-    for (const path of ['/1.0/networks/n', '/1.0/network-acls', '/1.0/instances/c1', '/1.0/storage-pools/p/buckets']) {
+    for (const path of ['/1.0/networks/n', '/1.0/network-acls', '/1.0/instances/c1', '/1.0/storage-pools/p/buckets/b']) {
       expect(verdict(LIMITED, 'GET', path, { all: true })).toBe(RESTRICTED);
     }
     expect(verdict(LIMITED, 'PUT', '/1.0/instances', { all: true })).toBe(RESTRICTED);

@@ -37,7 +37,8 @@ export function authorize(caller: Caller, asked: Asked, effectiveProject: Effect
   // Who may look at a volume may not yet reach into it; a connection that is upgraded is no reading at all.
   const reachesIn =
     path?.[1] === 'storage-pools' && path[3] === 'volumes' && (['files', 'sftp', 'nbd'].includes(path[6] ?? '') || path[8] === 'export');
-  const reads = (asked.method === 'GET' || asked.method === 'HEAD') && !reachesIn;
+  const exportsBucket = path?.[1] === 'storage-pools' && path[3] === 'buckets' && path[7] === 'export';
+  const reads = (asked.method === 'GET' || asked.method === 'HEAD') && !reachesIn && !exportsBucket;
   const authorizer = authorizerOf(caller);
   if (authorizer !== UNLIMITED) authorizeLimited({ authorizer, caller, effectiveProject }, asked.method, reads, path);
   // A member calls an internal route only for a request that the scriptlet has allowed there.

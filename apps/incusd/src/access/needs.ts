@@ -171,7 +171,16 @@ function ofPool(pool: string, path: readonly string[], reads: boolean): Need {
   if (kind === 'buckets') {
     const name = type === '' ? '' : `${pool}/${type}`;
     const isList = type === '';
-    return owned('storage_bucket', 'can_create_storage_buckets', { name, isList, reads, feature: 'storage.buckets', isInherited: true });
+    const need = owned('storage_bucket', 'can_create_storage_buckets', {
+      name,
+      isList,
+      reads,
+      feature: 'storage.buckets',
+      isInherited: true,
+      isFiltered: isList,
+    });
+    // A backup has the objects and the secret keys. The model of Incus has no entitlement for the backups of buckets.
+    return path[4] === 'export' ? { ...need, entitlement: 'can_edit' } : need;
   }
   if (kind !== 'volumes') return { entitlement: reads ? 'can_view' : 'can_edit', type: 'storage_pool', name: pool };
   const ofAnInstance = type === 'container' || type === 'virtual-machine';

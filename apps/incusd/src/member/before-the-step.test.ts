@@ -57,6 +57,8 @@ const syslog = { 'logging.a.target.type': 'syslog', 'logging.a.target.address': 
 test.each<Parameters<DaemonSlice['ask']>>([
   ['PATCH', '/1.0', { config: syslog }],
   ['PATCH', '/1.0', { config: { 'core.login_expiry': '1H' } }],
+  ['PATCH', '/1.0', { config: { 'core.storage_buckets_address': '127.0.0.1:9000' } }],
+  ['POST', '/1.0/storage-pools/pool/buckets', { name: 'abc' }],
   ['POST', '/1.0/x-auth/login-links', {}],
   ['POST', '/1.0/x-auth/passkeys/options', {}],
   ['POST', '/1.0/x-auth/groups', { name: 'g', members: ['user/bob'] }],

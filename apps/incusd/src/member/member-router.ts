@@ -21,6 +21,7 @@ import { checkTarget } from './member-targets.js';
 import type { ThisMember } from './this-member.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([
@@ -37,6 +38,13 @@ const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-doctor', 'x-upgrade'
 interface FirstBytes {
   readonly head?: Buffer;
   readonly body?: Buffer;
+}
+
+/** @throws Fault `conflict` when the name alone does not say which */
+function ownerOfBucket(view: View, project: string, pool: string, name: string): NodeRecord | undefined {
+  const [bucket, ...others] = listBuckets(view, { pool, project: effectiveProject(view, project, 'storage.buckets'), name });
+  if (others.length > 0) throw conflict('Storage bucket found on more than one cluster member. Please target a specific member');
+  return typeof bucket?.nodeId === 'number' ? findNodeById(view, bucket.nodeId) : undefined;
 }
 
 /**
@@ -81,6 +89,8 @@ export class MemberRouter {
       const target = searchParams.get('target') ?? '';
       const isVolume = collection === 'storage-pools' && rest[0] === 'volumes' && rest[2] !== undefined;
       if (target === '' && isVolume) return this.ownerOfVolume(view, method, caller.project, name ?? '', rest);
+      const isBucket = collection === 'storage-pools' && rest[0] === 'buckets' && Boolean(rest[1]);
+      if (target === '' && isBucket) return ownerOfBucket(view, caller.project, name ?? '', rest[1] ?? '');
       const isRestore = collection === 'x-backup-repositories' && rest[2] === 'restore';
       if (target !== '' && (collection === 'instances' || isRestore) && method === 'POST') checkTarget(view, caller, target);
       if (target === '' || target.startsWith('@') || (collection === 'instances' && method !== 'POST')) return undefined;

@@ -44,8 +44,10 @@ const isReleased = (entity: string, key: string): boolean =>
   [RELEASED.documented, RELEASED.undocumented].some((keys) => keys[entity]?.includes(key));
 
 test('every configuration key is either known to the previous release or gated', () => {
-  // This one is gated as the feature `ovnNicBus`.
-  const keys = keysOfThisRelease().filter(([entity, key]) => entity !== 'devices/nic_ovn' || key !== 'io.bus');
+  // These are gated as the features `ovnNicBus` and `storageBuckets`.
+  const keys = keysOfThisRelease().filter(
+    ([entity, key]) => (entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_'),
+  );
   expect(keys).toContainEqual(['devices/disk', 'wwn']);
   expect(keys.filter(([entity, key]) => isReleased(entity, key) === isGated(entity, key))).toEqual([]);
 });

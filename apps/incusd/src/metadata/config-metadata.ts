@@ -201,6 +201,7 @@ const projectGroup = (name: string): string => (PROJECT_GROUPS.has(firstPart(nam
 function storage(): MetadataConfig {
   const entities = [...STORAGE_DRIVERS].flatMap(([name, definition]) => [
     [`storage_${name}`, pool(definition)] as const,
+    [`storage_bucket_${name}`, bucket()] as const,
     [`storage_volume_${name}`, volume(definition)] as const,
   ]);
   return Object.fromEntries(entities.sort(([a], [b]) => (a < b ? -1 : 1)));
@@ -220,4 +221,9 @@ function volume({ volumeKeys: { rules, texts } }: StorageDriverDefinition): Meta
     () => 'common',
     described({ ...CUSTOM_VOLUME_RULES, ...rules, ...USER_CHECKS }, { ...VOLUME_TEXTS, ...texts, ...USER_KEYS }),
   );
+}
+
+function bucket(): MetadataConfig[string] {
+  const texts: KeyTexts = { size: ['Quota for the objects and unfinished uploads of the bucket.', 'no limit'], ...USER_KEYS };
+  return grouped(() => 'common', described({ size: isSize, ...USER_CHECKS }, texts));
 }

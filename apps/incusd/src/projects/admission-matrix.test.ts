@@ -30,9 +30,9 @@ test('every limit and restriction of a project has a row', () => {
   expect(keys.filter((key) => !covered.has(key))).toEqual([]);
 });
 
-test('every file that writes an instance, profile, volume, snapshot or network belongs to a column', () => {
+test('every file that writes an instance, profile, volume, bucket, snapshot or network belongs to a column', () => {
   const writes =
-    /\b((insert|update)(Instance|Profile|StorageVolume|Network)|insert(Instance|Volume)Snapshot|moveStorageVolume|commitMove|defineNetwork)\(tx\b/;
+    /\b((insert|update)(Instance|Profile|StorageVolume|Network|Bucket)|insert(Instance|Volume)Snapshot|moveStorageVolume|commitMove|defineNetwork)\(tx\b/;
   const source = join(import.meta.dirname, '..');
   // The planner of `incus apply` writes only to a copy of the database.
   const writers = readdirSync(source, { recursive: true, encoding: 'utf8' }).filter(
@@ -97,4 +97,8 @@ async function acceptedAs({ guard, home, other }: Cell, way: Way): Promise<strin
 }
 
 const contentsOf = (project: Project): Promise<unknown> =>
-  Promise.all(['instances', 'profiles', 'networks', 'storage-pools/pool/volumes/custom'].map((kind) => project.get(`${kind}?recursion=1`)));
+  Promise.all(
+    ['instances', 'profiles', 'networks', 'storage-pools/pool/volumes/custom', 'storage-pools/pool/buckets'].map((kind) =>
+      project.get(`${kind}?recursion=1`),
+    ),
+  );

@@ -10,6 +10,7 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { peersNamedBy } from '../networks/rules/peer-subjects.js';
 import { StoreOf } from '../store.port.js';
 import { OwnApi } from './own-api.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** Users first, then what they used. */
 const ORDER = ['instances', 'profiles', 'images', 'networks', 'network-acls', 'network-address-sets', 'network-zones'];
@@ -44,6 +45,10 @@ export class ProjectEmptying {
     }
     for (const { pool, name, member } of this.store.readNow((view) => projectVolumes(view, project))) {
       const path = withTarget(link(project.name, 'storage-pools', pool, 'volumes', 'custom', name), member);
+      await this.step(project.name, path, () => this.api.ask('DELETE', path));
+    }
+    for (const { pool, name, location } of this.store.readNow((view) => listBuckets(view, { projectId: project.id }))) {
+      const path = withTarget(link(project.name, 'storage-pools', pool, 'buckets', name), location);
       await this.step(project.name, path, () => this.api.ask('DELETE', path));
     }
   }

@@ -16,7 +16,7 @@ export const PROJECT_TEXTS: KeyTexts = {
   'features.networks': own('networks', '`false`'),
   'features.networks.zones': own('network zones', '`false`'),
   'features.profiles': own('profiles', '`true`'),
-  'features.storage.buckets': undefined,
+  'features.storage.buckets': own('storage buckets', '`true`'),
   'features.storage.volumes': own('custom volumes', '`true`'),
 
   'limits.containers': ['Number of containers.', 'no limit'],

@@ -61,7 +61,6 @@ export class ServerConfigUpdate {
 /** Keys that enable a missing feature, with its name. Its other keys are accepted, because they have no effect by themselves. */
 export const ABSENT: Readonly<Partial<Record<ServerConfigKeyName, string>>> = {
   'core.debug_address': 'profiling over HTTP',
-  'core.storage_buckets_address': 'storage buckets',
 };
 
 /** Refuses to enable a missing feature, because the operator would rely on a key that has no effect. @throws Fault `not-implemented` */

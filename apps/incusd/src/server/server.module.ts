@@ -20,9 +20,10 @@ import { ServerConfigService } from './server-config.service.js';
 import { ConfiguredListeners } from './configured-listeners.js';
 import { ServerConfigUpdate } from './server-config-update.service.js';
 import { EnvironmentService } from './environment.service.js';
+import { BucketsModule } from '../buckets/buckets.module.js';
 
 @Module({
-  imports: [DriversModule, NetworksModule],
+  imports: [BucketsModule, DriversModule, NetworksModule],
   controllers: [ServerController, InternalController, DoctorController],
   providers: [
     DiskWatch,

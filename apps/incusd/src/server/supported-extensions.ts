@@ -188,6 +188,11 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'disk_volume_subpath',
   'cluster_internal_custom_volume_copy',
   'storage_images_delete',
+  'storage_buckets',
+  'storage_buckets_create_credentials',
+  'storage_buckets_local',
+  'storage_bucket_backup',
+  'storage_buckets_all_projects',
   'proxy_unix',
   'proxy_udp',
   'proxy_tcp_udp_multi_port_handling',
@@ -431,9 +436,9 @@ const SUPPORTED: ReadonlySet<string> = new Set([
 
 /** In the contract's order. @param gate Leaves out what a member of the previous release would get wrong. */
 export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly string[] =>
-  (gate?.has('backupExtensions') === false ? LIST.filter((name) => !OF_BACKUPS.includes(name)) : LIST).filter(
-    (name) => name !== 'cluster_internal_custom_volume_copy' || gate?.has('memberVolumeCopies') !== false,
-  );
+  (gate?.has('backupExtensions') === false ? LIST.filter((name) => !OF_BACKUPS.includes(name)) : LIST)
+    .filter((name) => name !== 'cluster_internal_custom_volume_copy' || gate?.has('memberVolumeCopies') !== false)
+    .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false);
 
 const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
@@ -484,6 +489,7 @@ const LATER: readonly string[] = [
   'bpf_token_delegation',
   'file_storage_volume',
   'storage_volume_full',
+  'storage_bucket_full',
   'file_delete_force',
   'resources_serial',
   'instance_snapshot_disk_only_restore',

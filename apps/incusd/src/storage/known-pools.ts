@@ -12,6 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { DeviceNodeGuard } from './device-node-guard.js';
 import { ownerOf, refOf } from './volume-names.js';
+import { findBucket } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** The pools in the database, as this member sees them. They are cached while the change feed is followed. */
 @Injectable()
@@ -72,6 +73,11 @@ export class KnownPools {
 
   private storedVolume(pool: string, { type, diskName }: VolumeRef): VolumeSpec | undefined {
     if (type === 'image') return undefined;
+    if (type === 'bucket') {
+      const owner = ownerOf({ type, diskName }, false);
+      const bucket = owner && this.store.readNow((view) => findBucket(view, this.thisMember.id, { ...owner, pool }));
+      return bucket && { type, diskName, config: bucket.config };
+    }
     // On disk the name of an ISO volume has a suffix, with which the name of a different volume may end, too.
     for (const isDisk of [false, true]) {
       const owner = ownerOf({ type, diskName }, isDisk);

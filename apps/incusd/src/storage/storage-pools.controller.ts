@@ -92,9 +92,4 @@ export class StoragePoolsController {
   async resources(@PathName('pool') name: string): Promise<Reply> {
     return sync(await this.pools.resources(name));
   }
-
-  @Get(':pool/buckets')
-  async buckets(@CallerOf caller: Caller, @PathName('pool') name: string): Promise<Reply> {
-    return sync(await this.pools.buckets(caller, name));
-  }
 }

@@ -1,8 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom, notFound } from '@incus/base/fault.js';
+import { Fault, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quote } from '@incus/api/values/go-text.js';
 import { poolAllowed } from '@incus/api/projects/project-restrictions.js';
 import type { ResourcesStoragePool } from '@incus/api/host/resources.js';
 import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
@@ -76,16 +75,6 @@ export class StoragePoolsService {
       if (!isShown(view, caller, name)) throw notFound('Storage pool not found');
       return this.render(caller, view, getStoragePool(view, this.mounts.memberId(view), name), target);
     });
-  }
-
-  /** Buckets are not served yet, so there are none; scripts look before they clean up. @throws Fault `not-found` */
-  async buckets(caller: Caller, pool: string): Promise<readonly []> {
-    if (this.store.readNow((view) => findProject(view, caller.project)) === undefined)
-      throw notFound(`Failed to load project ${quote(caller.project)}: Project not found`);
-    await this.get(caller, pool).catch((cause: unknown) => {
-      throw faultFrom('Failed loading storage pool', cause);
-    });
-    return [];
   }
 
   async resources(name: string): Promise<ResourcesStoragePool> {

@@ -54,7 +54,7 @@ export const specOf = (volume: OnDisk & { readonly config: ConfigMap }): VolumeS
 /** The project and name that a name on disk stands for. Undefined if no volume can have it. */
 export function ownerOf(ref: VolumeRef, isDisk: boolean): Required<Pick<OnDisk, 'project' | 'name' | 'contentType'>> | undefined {
   const underscore = ref.diskName.indexOf('_');
-  if (ref.type !== 'custom') {
+  if (ref.type !== 'custom' && ref.type !== 'bucket') {
     const [project, name] = underscore < 0 ? [DEFAULT_PROJECT, ref.diskName] : parts(ref.diskName, underscore);
     return { project, name, contentType: ref.type === 'container' ? 'filesystem' : 'block' };
   }

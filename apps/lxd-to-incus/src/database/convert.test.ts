@@ -117,17 +117,17 @@ test('identities of LXD 5.21 are certificates again, and what has no place is na
     INSERT INTO identities VALUES (1, 1, 1, 'aa', 'guest', '{"cert":"PEM1"}'), (2, 1, 2, 'bb', 'admin', '{"cert":"PEM2"}'), (3, 2, 5, 'me@example.net', 'Me', '{"subject":"x"}');
     CREATE TABLE identities_projects (identity_id INTEGER, project_id INTEGER);
     INSERT INTO identities_projects VALUES (1, 1);
-    CREATE TABLE storage_buckets (id INTEGER PRIMARY KEY, name TEXT);
-    CREATE TABLE storage_buckets_config (id INTEGER PRIMARY KEY, key TEXT);
-    INSERT INTO storage_buckets VALUES (1, 'photos');
-    INSERT INTO storage_buckets_config VALUES (1, 'size');`;
+    CREATE TABLE placement_groups (id INTEGER PRIMARY KEY, name TEXT);
+    CREATE TABLE placement_groups_config (id INTEGER PRIMARY KEY, key TEXT);
+    INSERT INTO placement_groups VALUES (1, 'web');
+    INSERT INTO placement_groups_config VALUES (1, 'policy');`;
   const { taken, said } = converted(dump, '5.21.3');
   expect(taken.all('SELECT fingerprint, type, name, certificate, restricted FROM certificates ORDER BY id')).toEqual([
     { fingerprint: 'aa', type: 1, name: 'guest', certificate: 'PEM1', restricted: 1 },
     { fingerprint: 'bb', type: 1, name: 'admin', certificate: 'PEM2', restricted: 0 },
   ]);
   expect(taken.all('SELECT certificate_id, project_id FROM certificates_projects')).toEqual([{ certificate_id: 1, project_id: 1 }]);
-  expect([said[0], said.at(-1)]).toEqual(['change: logins of Me are not taken over', 'obstacle: storage buckets are not available here']);
+  expect([said[0], said.at(-1)]).toEqual(['change: logins of Me are not taken over', 'obstacle: placement groups are not available here']);
   taken.close();
 });
 

@@ -13,6 +13,8 @@ import type { Paths } from '@incus/incusd-app/config/settings.js';
 import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
 import { refOf } from '@incus/incusd-app/storage/volume-names.js';
 import type { UsablePool } from '@incus/incusd-app/volumes/usable-pool.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
 
 /** The pools of this server while no daemon runs. */
 export interface OpenPools {
@@ -29,8 +31,9 @@ async function poolsIn(file: string, paths: Paths, drivers: StorageDrivers, node
       const volumes = listStorageVolumes(viewOf(database, 1), name)
         .filter((row) => row.nodeId === nodeId && row.type !== 'image')
         .map((row) => ({ ...refOf(row), content: row.contentType, config: row.config }));
+      const buckets = listBuckets(viewOf(database, 1), { pool: name, nodeId }).map((row) => ({ ...bucketRef(row), config: row.config }));
       const storedVolume = (ref: VolumeRef): VolumeSpec | undefined =>
-        volumes.find(({ type, diskName }) => type === ref.type && diskName === ref.diskName);
+        [...volumes, ...buckets].find(({ type, diskName }) => type === ref.type && diskName === ref.diskName);
       const spec = { name, driver, config, path: join(paths.storagePools, name), member: `${nodeId}`, storedVolume };
       return { driver: await drivers.require(driver), spec };
     });

@@ -15,8 +15,10 @@ export interface CountedInstance {
   readonly devices: DevicesMap;
 }
 
-/** A custom volume as its project counts it. */
+/** A custom volume or a bucket as its project counts it. */
 export interface CountedVolume {
+  /** Undefined: a custom volume. */
+  readonly kind?: 'bucket';
   /** Undefined: it has no row yet. */
   readonly id?: number;
   readonly name: string;
@@ -110,7 +112,7 @@ function sharesOf({ instances, volumes }: CountedObjects, key: string, project: 
   });
   const ofVolumes = volumes
     .filter((volume) => pool === undefined || volume.pool === pool)
-    .map(({ name, config }) => ({ owner: ownerOf('custom volume', name), option: 'size', value: config['size'] ?? '' }));
+    .map(({ kind, name, config }) => ({ owner: ownerOf(kind ?? 'custom volume', name), option: 'size', value: config['size'] ?? '' }));
   return [...ofInstances, ...ofVolumes];
 }
 
@@ -144,6 +146,12 @@ const sum = (shares: readonly Share[], key: string, unset: Unset): number =>
 const total = (contents: ProjectContents, key: string, unset: Unset): number =>
   sum(sharesOf(contents, key, contents.project.name), key, unset);
 
+/** Incus does not count buckets, so a project that was taken over may have some without a size. They must not block its other objects. */
+const withSizedBuckets = (contents: ProjectContents): ProjectContents => ({
+  ...contents,
+  volumes: contents.volumes.filter(({ kind, config }) => kind !== 'bucket' || Boolean(config['size'])),
+});
+
 /** Zero and less mean "no limit" or "the default size" to the drivers, which is not what they would count as. */
 function requirePositive(key: string, shares: readonly Share[], stored: readonly Share[]): void {
   const textOf = ({ owner, option, value }: Share): string => `${owner} ${option}=${value}`;
@@ -176,7 +184,7 @@ export function checkLimits(contents: ProjectContents, change?: { readonly befor
   const limit = limitOf(config, 'limits.instances');
   if (limit >= 0 && contents.instances.length > limit) throw invalid(`Reached maximum number of instances in project ${quote(name)}`);
   for (const key of sumsOf(config)) {
-    const isAbove = total(contents, key, 'refuse') > limitOf(config, key);
+    const isAbove = total(withSizedBuckets(contents), key, 'refuse') > limitOf(config, key);
     const before = change === undefined ? [] : sharesOf(change.before, key, name);
     const after = sharesOf(change?.after ?? contents, key, name);
     requirePositive(key, after, before);
@@ -237,5 +245,5 @@ export function projectResources(contents: ProjectContents, networks: number): R
 /** How large an image may be that is added to a project, in bytes; undefined: as large as it likes. */
 export function imageBudget(contents: ProjectContents): number | undefined {
   const limit = limitOf(contents.project.config, 'limits.disk');
-  return limit < 0 ? undefined : Math.max(0, limit - total(contents, 'limits.disk', 'refuse'));
+  return limit < 0 ? undefined : Math.max(0, limit - total(withSizedBuckets(contents), 'limits.disk', 'refuse'));
 }

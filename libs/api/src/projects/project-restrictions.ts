@@ -128,7 +128,9 @@ export function checkRestrictions(contents: ProjectContents): void {
   }
   const stray = contents.volumes.find(({ pool }) => !isListed(project.config, POOLS, pool));
   if (stray !== undefined)
-    throw invalid(`Invalid custom volume ${quote(stray.name)} of project ${quote(project.name)}: ${poolRefusal(stray.pool)}`);
+    throw invalid(
+      `Invalid ${stray.kind ?? 'custom volume'} ${quote(stray.name)} of project ${quote(project.name)}: ${poolRefusal(stray.pool)}`,
+    );
 }
 
 function checkConfig(project: ProjectContents['project'], judged: Judged): void {

@@ -79,7 +79,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.remote_token_expiry': 'Lifetime of a token for a new client. Without it tokens do not expire.',
   'core.shutdown_action': 'With `evacuate`, a cluster member is [evacuated](clusters.md#evacuate-a-member) before its host shuts down.',
   'core.shutdown_timeout': 'Minutes that a shutdown waits for running operations.',
-  'core.storage_buckets_address': undefined,
+  'core.storage_buckets_address': 'Address and port of the S3 server for the storage buckets of this server. The default port is 9000.',
   'core.syslog_socket': 'Opens a socket for log messages of other programs, and publishes them as events.',
   'core.trust_ca_certificates': 'Trusts every client whose certificate was signed by the CA in `server.ca`.',
 

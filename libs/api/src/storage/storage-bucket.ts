@@ -18,6 +18,11 @@ export interface StorageBucket extends StorageBucketPut {
   project: string;
 }
 
+export interface StorageBucketFull extends StorageBucket {
+  backups: StorageBucketBackup[];
+  keys: StorageBucketKey[];
+}
+
 export interface StorageBucketKeysPost extends StorageBucketKeyPut {
   name: string;
 }
@@ -35,8 +40,8 @@ export interface StorageBucketKey extends StorageBucketKeyPut {
 
 export interface StorageBucketBackup {
   name: string;
+  created_at: string;
   expires_at: string;
-  compression_algorithm: string;
 }
 
 export interface StorageBucketBackupsPost {

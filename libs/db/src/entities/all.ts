@@ -182,6 +182,13 @@ export const storageVolumesBackups = table('storage_volumes_backups', {
   volume_only: 'int',
   optimized_storage: 'int',
 });
+export const storageBucketsBackups = table('storage_buckets_backups', {
+  id: 'id',
+  storage_bucket_id: 'int',
+  name: 'text',
+  creation_date: 'date?',
+  expiry_date: 'date?',
+});
 export const storageVolumesSnapshotsConfig = keyValue('storage_volumes_snapshots_config', 'storage_volume_snapshot_id');
 export const warnings = table('warnings', {
   id: 'id',
@@ -250,5 +257,6 @@ export const entities = [
   storageVolumesSnapshots,
   storageVolumesSnapshotsConfig,
   storageVolumesBackups,
+  storageBucketsBackups,
   warnings,
 ];

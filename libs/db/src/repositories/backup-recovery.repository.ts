@@ -5,6 +5,7 @@ import type { Tx, View } from '../store/store.js';
 import type { GroupRole } from './auth-groups.repository.js';
 import { hasBackupTables } from './backup-repositories.repository.js';
 import type { NodeContent } from './nodes.repository.js';
+import { hasBucketTables } from './storage-bucket-rows.js';
 
 export interface Recovery {
   readonly kind: 'recovery';
@@ -98,6 +99,7 @@ export const ownContent = (view: View): string[] =>
   Object.entries({
     instances: 'instances',
     volumes: 'storage_volumes',
+    ...(hasBucketTables(view) ? { buckets: 'storage_buckets' } : {}),
     images: 'images',
     networks: 'networks',
     projects: "projects WHERE name <> 'default'",

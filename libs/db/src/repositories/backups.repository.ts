@@ -1,12 +1,13 @@
 import { conflict, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { instancesBackups, storageVolumesBackups } from '../entities/all.js';
+import { instancesBackups, storageBucketsBackups, storageVolumesBackups } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
+import { hasBucketTables } from './storage-bucket-rows.js';
 
 /** A backup, whatever it is of. */
 export interface BackupRecord {
   readonly id: number;
-  /** Key of the instance or the volume. */
+  /** Key of the instance, volume or bucket. */
   readonly ownerId: number;
   /** Without the owner's name, which the table has in front of it. */
   readonly name: string;
@@ -30,11 +31,12 @@ interface Row {
 }
 
 interface Columns {
-  readonly table: 'instances_backups' | 'storage_volumes_backups';
-  readonly entity: typeof instancesBackups | typeof storageVolumesBackups;
-  readonly owners: 'instances' | 'storage_volumes';
+  readonly table: 'instances_backups' | 'storage_volumes_backups' | 'storage_buckets_backups';
+  readonly entity: typeof instancesBackups | typeof storageVolumesBackups | typeof storageBucketsBackups;
+  readonly owners: 'instances' | 'storage_volumes' | 'storage_buckets';
   readonly ownerId: string;
-  readonly withoutSnapshots: string;
+  /** Undefined: the table has no such column, and none for `optimized_storage`. */
+  readonly withoutSnapshots?: string;
   readonly missing: string;
 }
 
@@ -48,15 +50,16 @@ const record = (row: Row): BackupRecord => ({
   optimizedStorage: row.optimized_storage === 1,
 });
 
-/** The backups of one kind of owner: both tables are alike but for the names of two columns. */
+/** The backups of one kind of owner: the tables are alike but for the names of two columns. */
 export class BackupTable {
   private readonly select: string;
   private readonly inOrder: string;
 
   constructor(private readonly columns: Columns) {
     const { table, ownerId, withoutSnapshots } = columns;
+    const [plain, optimized] = withoutSnapshots === undefined ? [0, 0] : [`b.${withoutSnapshots}`, 'b.optimized_storage'];
     this.select = `SELECT b.id, b.${ownerId} AS owner_id, b.name, b.creation_date, b.expiry_date,
-      b.${withoutSnapshots} AS without_snapshots, b.optimized_storage FROM ${table} b`;
+      ${plain} AS without_snapshots, ${optimized} AS optimized_storage FROM ${table} b`;
     this.inOrder = `ORDER BY b.${ownerId}, b.name`;
   }
 
@@ -78,6 +81,7 @@ export class BackupTable {
   /** Of the owners that a cluster member has. */
   ofMember(view: View, nodeId: number): BackupRecord[] {
     const { owners, ownerId } = this.columns;
+    if (owners === 'storage_buckets' && !hasBucketTables(view)) return [];
     const rows = view.all<Row>(`${this.select} JOIN ${owners} o ON o.id = b.${ownerId} WHERE o.node_id = ? ${this.inOrder}`, nodeId);
     return rows.map(record);
   }
@@ -109,8 +113,9 @@ export class BackupTable {
       name,
       creation_date: backup.createdAt,
       expiry_date: backup.expiresAt ?? null,
-      [withoutSnapshots]: backup.withoutSnapshots ? 1 : 0,
-      optimized_storage: backup.optimizedStorage ? 1 : 0,
+      ...(withoutSnapshots === undefined
+        ? {}
+        : { [withoutSnapshots]: Number(backup.withoutSnapshots), optimized_storage: Number(backup.optimizedStorage) }),
     });
     return id;
   }
@@ -145,6 +150,14 @@ export const volumeBackups = new BackupTable({
   ownerId: 'storage_volume_id',
   withoutSnapshots: 'volume_only',
   missing: 'Storage volume backup not found',
+});
+
+export const bucketBackups = new BackupTable({
+  table: 'storage_buckets_backups',
+  entity: storageBucketsBackups,
+  owners: 'storage_buckets',
+  ownerId: 'storage_bucket_id',
+  missing: 'Storage bucket backup not found',
 });
 
 /** The backups of all instances and volumes. */

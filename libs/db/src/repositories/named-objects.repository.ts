@@ -1,11 +1,12 @@
 import type { View } from '../store/store.js';
+import { hasBucketTables } from './storage-bucket-rows.js';
 
 /** Something that permissions can be about, beside the server itself. */
 export interface NamedObject {
   readonly type: string;
   /** Empty for what belongs to the server. */
   readonly project: string;
-  /** Custom volumes: `POOL/custom/NAME`. */
+  /** Custom volumes: `POOL/custom/NAME`. Buckets: `POOL/NAME`. */
   readonly name: string;
 }
 
@@ -31,6 +32,7 @@ const CUSTOM = 2;
 
 export const NAMED_TABLES: ReadonlySet<string> = new Set([
   'projects',
+  'storage_buckets',
   'storage_volumes',
   ...[...IN_PROJECTS, ...OF_SERVER].map(([, table]) => table),
 ]);
@@ -44,10 +46,15 @@ const SELECT = [
    JOIN projects p ON p.id = v.project_id JOIN storage_pools s ON s.id = v.storage_pool_id WHERE v.type = ${CUSTOM}`,
 ].join(' UNION ALL ');
 
-export const listNamedObjects = (view: View): NamedObject[] => view.all<NamedObject>(SELECT);
+const BUCKETS = `SELECT DISTINCT 'storage_bucket', p.name, s.name || '/' || b.name FROM storage_buckets b
+  JOIN projects p ON p.id = b.project_id JOIN storage_pools s ON s.id = b.storage_pool_id`;
+
+const selectIn = (view: View): string => (hasBucketTables(view) ? `${SELECT} UNION ALL ${BUCKETS}` : SELECT);
+
+export const listNamedObjects = (view: View): NamedObject[] => view.all<NamedObject>(selectIn(view));
 
 const ADDRESS_SETS = `SELECT 'network_address_set', p.name, o.name FROM networks_address_sets o JOIN projects p ON p.id = o.project_id`;
 
 /** Also knows address sets. @param project Empty: in every project. */
 export const listObjectsOfType = (view: View, type: string, project: string): NamedObject[] =>
-  view.all<NamedObject>(`SELECT * FROM (${SELECT} UNION ALL ${ADDRESS_SETS}) WHERE type = ? AND ? IN ('', project)`, type, project);
+  view.all<NamedObject>(`SELECT * FROM (${selectIn(view)} UNION ALL ${ADDRESS_SETS}) WHERE type = ? AND ? IN ('', project)`, type, project);

@@ -13,6 +13,7 @@ import { expand } from './instance-expansion.js';
 import { instanceRows } from './instance-rows.js';
 import { findProject, getProject, type ProjectRecord } from './projects.repository.js';
 import type { JudgedInstance } from './admission/judged.js';
+import { listBuckets } from './storage-bucket-rows.js';
 
 /** Numbers of types, as in the `type` columns of instances and volumes. */
 const VIRTUAL_MACHINE = 1;
@@ -42,7 +43,8 @@ export function contentsOf(view: View, project: ProjectRecord): ProjectContents 
         project.id,
         CUSTOM_VOLUME,
       )
-      .map((row): CountedVolume => ({ ...row, config: parseConfig(row.config) })),
+      .map((row): CountedVolume => ({ ...row, config: parseConfig(row.config) }))
+      .concat(listBuckets(view, { projectId: project.id }).map((bucket) => ({ ...bucket, kind: 'bucket' }))),
   };
 }
 

@@ -4,6 +4,7 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { projects } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { configJson, parseConfig, replaceConfig } from './config-rows.js';
+import { listBuckets } from './storage-bucket-rows.js';
 
 export interface ProjectRecord {
   readonly id: number;
@@ -69,6 +70,7 @@ export function projectUsers(view: View, project: Pick<ProjectRecord, 'id'>): Pr
     ...names('SELECT name FROM networks_address_sets WHERE project_id = ? ORDER BY name').map((name) => ['network-address-sets', name]),
     ...names('SELECT name FROM networks_zones WHERE project_id = ? ORDER BY name').map((name) => ['network-zones', name]),
     ...names('SELECT name FROM profiles WHERE project_id = ? ORDER BY name').map((name) => ['profiles', name]),
+    ...listBuckets(view, { projectId: project.id }).map(({ pool, name }) => ['storage-pools', pool, 'buckets', name]),
     ...volumes.map(({ pool, name }) => ['storage-pools', pool, 'volumes', 'custom', name]),
   ];
 }
@@ -88,7 +90,7 @@ export const projectVolumes = (view: View, project: Pick<ProjectRecord, 'id'>): 
     project.id,
   );
 
-/** Keys of the members that have instances or custom volumes of a project. */
+/** Keys of the members that have instances, custom volumes or buckets of a project. */
 export const holdersOfProject = (view: View, project: Pick<ProjectRecord, 'id'>): number[] =>
   view
     .all<{ node_id: number }>(
@@ -97,7 +99,8 @@ export const holdersOfProject = (view: View, project: Pick<ProjectRecord, 'id'>)
       project.id,
       project.id,
     )
-    .map((row) => row.node_id);
+    .map((row) => row.node_id)
+    .concat(listBuckets(view, { projectId: project.id }).flatMap(({ nodeId }) => nodeId ?? []));
 
 export interface ProjectContent {
   readonly description: string;

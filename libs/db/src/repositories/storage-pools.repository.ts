@@ -5,6 +5,7 @@ import { storagePools, storagePoolsNodes } from '../entities/all.js';
 import type { Tx, View } from '../store/store.js';
 import { sortedMap } from './config-rows.js';
 import { refuseWitness } from './witnesses.js';
+import { listBuckets } from './storage-bucket-rows.js';
 
 /** Numbers of pool states in the `state` columns, as Incus has them; also what clients are shown. */
 const STATES = ['Pending', 'Created', 'Errored'] as const;
@@ -221,6 +222,10 @@ export function storagePoolUsers(view: View, pool: Pick<StoragePoolRecord, 'id' 
   );
   return [
     ...volumes.flatMap((volume) => volumeUser(view, pool.name, volume)),
+    ...listBuckets(view, { pool: pool.name }).map(({ name, project }) => ({
+      path: ['storage-pools', pool.name, 'buckets', name],
+      project,
+    })),
     ...profiles.map((profile) => ({ path: ['profiles', profile.name], project: profile.project })),
   ];
 }

@@ -1,5 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { Connection } from '../sqlite/connection.js';
+import { hasBucketTables } from '../repositories/storage-bucket-rows.js';
 
 /** A database of the source, or ours: both name their tables alike. */
 interface Readable {
@@ -22,6 +23,9 @@ const CONTENT = [
   "SELECT 'storage pool ' || name AS name FROM storage_pools",
 ];
 
+const BUCKETS = `SELECT 'bucket ' || sp.name || '/' || p.name || '/' || b.name AS name FROM storage_buckets b
+  JOIN projects p ON p.id = b.project_id JOIN storage_pools sp ON sp.id = b.storage_pool_id`;
+
 /** Members may have custom volumes of the same name, each with its own snapshots. */
 const PLACES = `SELECT ${INSTANCE} AS name, sp.name AS pool, i.node_id AS nodeId FROM ${VOLUMES}
     JOIN instances i ON i.name = v.name AND i.project_id = v.project_id WHERE v.type IN (0, 3)
@@ -38,9 +42,11 @@ export interface Place {
   readonly nodeId: number | null;
 }
 
-/** Instances, snapshots, volumes, images and pools of a server. */
+/** Instances, snapshots, volumes, images, pools and buckets of a server. */
 export const contentOf = (database: Readable): string[] =>
-  CONTENT.flatMap((sql) => database.all<{ name: string }>(sql).map(({ name }) => name));
+  [...CONTENT, ...(hasBucketTables(database) ? [BUCKETS] : [])].flatMap((sql) =>
+    database.all<{ name: string }>(sql).map(({ name }) => name),
+  );
 
 export const placesOf = (database: Readable): Place[] => database.all(PLACES);
 

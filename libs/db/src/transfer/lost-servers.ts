@@ -57,6 +57,7 @@ export function prepareForSuccessor(path: string, successor: Successor, items: r
   using(Connection.open(path, { readonly: false }), (connection) =>
     connection.raw.transaction(() => {
       for (const table of EMPTIED) connection.run(`DELETE FROM ${table}`);
+      connection.run('DELETE FROM storage_buckets WHERE node_id IS NOT NULL');
       connection.run('DELETE FROM nodes WHERE id <> ?', nodeId);
       connection.run('UPDATE nodes SET state = 0, address = coalesce(?, address)', address ?? null);
       connection.run('UPDATE backup_jobs SET runner_id = NULL, started_at = NULL');

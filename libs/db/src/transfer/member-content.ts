@@ -13,19 +13,20 @@ import {
   type StoredObject,
 } from './stored-objects.js';
 import { refuseWitness } from '../repositories/witnesses.js';
+import { hasBucketTables } from '../repositories/storage-bucket-rows.js';
 
 /** What lies on a member, and what its database has that this needs. */
 export interface MemberContent {
   /** Projects, profiles, networks and pools, in the order in which they can be made. */
   readonly surroundings: readonly StoredObject[];
-  /** Images, volumes, instances and forwards, in the order in which they can be made. */
+  /** Images, volumes, buckets, instances and forwards, in the order in which they can be made. */
   readonly own: readonly StoredObject[];
 }
 
 const OWN_IMAGES = 'id IN (SELECT image_id FROM images_nodes WHERE node_id = ?)';
 
 /** SQL that selects what belongs to one member alone. @param sharedPools IDs of the pools that all members see. */
-function ownedBy(sharedPools: readonly number[]): Record<'pools' | 'instances' | 'volumes' | 'projects', string> {
+function ownedBy(sharedPools: readonly number[], hasBuckets: boolean): Record<'pools' | 'instances' | 'volumes' | 'projects', string> {
   const shared = `(${sharedPools.join(', ')})`;
   // A different member may have started these instances by now.
   const onSharedPool = `SELECT 1 FROM storage_volumes v WHERE v.project_id = instances.project_id AND v.name = instances.name
@@ -38,14 +39,17 @@ function ownedBy(sharedPools: readonly number[]): Record<'pools' | 'instances' |
     volumes,
     // The default project, and those in which the member has something.
     projects: `SELECT id FROM projects WHERE name = 'default' UNION SELECT project_id FROM instances WHERE ${instances}
-      UNION SELECT project_id FROM storage_volumes WHERE ${volumes} UNION SELECT project_id FROM images WHERE ${OWN_IMAGES}`,
+      UNION SELECT project_id FROM storage_volumes WHERE ${volumes} UNION SELECT project_id FROM images WHERE ${OWN_IMAGES}
+      ${hasBuckets ? 'UNION SELECT project_id FROM storage_buckets WHERE node_id = ?' : ''}`,
   };
 }
 
 const reader =
   (view: View, nodeId: number) =>
   (table: ObjectTable, sql: string): StoredObject[] =>
-    readObjects(view, table, nodeId, { sql, params: Array.from(sql.matchAll(/\?/g), () => nodeId) });
+    table === 'storage_buckets' && !hasBucketTables(view)
+      ? []
+      : readObjects(view, table, nodeId, { sql, params: Array.from(sql.matchAll(/\?/g), () => nodeId) });
 
 /** Of a server in no cluster, for the one that it joins: that has the surroundings. Nobody else has what lies on its shared pools. */
 export function readServerContent(view: View, nodeId: number): Pick<MemberContent, 'own'> {
@@ -53,7 +57,7 @@ export function readServerContent(view: View, nodeId: number): Pick<MemberConten
   return {
     own: [
       ...read('images', OWN_IMAGES),
-      ...(['storage_volumes', 'instances', 'networks_forwards'] as const).flatMap((table) => read(table, '1')),
+      ...(['storage_volumes', 'storage_buckets', 'instances', 'networks_forwards'] as const).flatMap((table) => read(table, '1')),
     ],
   };
 }
@@ -67,6 +71,7 @@ export function readMemberContent(view: View, nodeId: number, isShared: (pool: S
     listStoragePools(view, nodeId)
       .filter(isShared)
       .map(({ id }) => id),
+    hasBucketTables(view),
   );
   const read = reader(view, nodeId);
   const inOwnProject = `project_id IN (${owned.projects})`;
@@ -84,7 +89,12 @@ export function readMemberContent(view: View, nodeId: number, isShared: (pool: S
       ...read('networks', `${inOwnProject} AND id IN (SELECT network_id FROM networks_nodes WHERE node_id = ?)`),
       ...read('storage_pools', owned.pools),
     ],
-    own: [...read('images', OWN_IMAGES), ...read('storage_volumes', owned.volumes), ...read('instances', owned.instances)],
+    own: [
+      ...read('images', OWN_IMAGES),
+      ...read('storage_volumes', owned.volumes),
+      ...read('storage_buckets', 'node_id = ?'),
+      ...read('instances', owned.instances),
+    ],
   };
 }
 
@@ -122,7 +132,7 @@ const isImageOn = (view: View, id: number, nodeId: number): boolean =>
 /** Columns that tell objects apart, where it is not `name`. */
 const NAMES: Readonly<Record<string, string>> = { images: 'fingerprint', networks_forwards: 'listen_address' };
 
-/** Of the object that has the same name. Volumes and forwards of other members are others. */
+/** Of the object that has the same name. Volumes, buckets and forwards of other members are others. */
 function keyOf(view: View, { table, columns, names }: StoredObject, nodeId = 0): number | undefined {
   const name = NAMES[table] ?? 'name';
   const wanted = [columns[name] ?? null];
@@ -134,6 +144,10 @@ function keyOf(view: View, { table, columns, names }: StoredObject, nodeId = 0):
   if (table === 'storage_volumes') {
     sql += ' AND storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) AND type = ? AND node_id IS ?';
     wanted.push(names['storage_pool_id']?.[0] ?? '', columns['type'] ?? null, nodeId);
+  }
+  if (table === 'storage_buckets') {
+    sql += ' AND storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) AND (node_id IS NULL OR node_id = ?)';
+    wanted.push(names['storage_pool_id']?.[0] ?? '', nodeId);
   }
   if (table === 'networks_forwards') {
     sql += ' AND network_id = (SELECT n.id FROM networks n JOIN projects o ON o.id = n.project_id WHERE o.name = ? AND n.name = ?)';

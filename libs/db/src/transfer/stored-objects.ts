@@ -60,6 +60,11 @@ export const OBJECT_PARTS = {
     },
     { table: 'storage_volumes_backups', owner: 'storage_volume_id' },
   ],
+  storage_buckets: [
+    config('storage_buckets', 'storage_bucket_id'),
+    { table: 'storage_buckets_keys', owner: 'storage_bucket_id' },
+    { table: 'storage_buckets_backups', owner: 'storage_bucket_id' },
+  ],
   images: [
     { table: 'images_properties', owner: 'image_id' },
     { table: 'images_source', owner: 'image_id' },

@@ -12,6 +12,7 @@ import { decodeText } from '@incus/base/text-encoding.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
 import { descriptionYaml } from './description-yaml.js';
+import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 
 /** What a backup says about itself: `config` in `backup/index.yaml`, and `backup.yaml` in the volume. In the contract's order. */
 export interface BackupConfig {
@@ -194,6 +195,21 @@ export function parseBackupIndex(file: string | Uint8Array): ReadIndex {
   };
 }
 
+/** A bucket as its backup describes it. Nothing of it is trusted. */
+export interface BackedUpBucket {
+  readonly name: string;
+  readonly description: string;
+  readonly config: ConfigMap;
+  readonly keys: readonly StorageBucketKey[];
+}
+
+/** `backup/index.yaml` of a bucket. @throws Fault `invalid` */
+export function parseBucketIndex(file: string | Uint8Array): BackedUpBucket {
+  const { name, config } = decoded(BUCKET_INDEX, file);
+  if (!config?.bucket) throw invalid('Valid bucket config not found in index');
+  return { name, ...config.bucket, keys: config.bucket_keys };
+}
+
 /** `backup.yaml` of a volume. @throws Fault `invalid` */
 export const parseBackupConfig = (file: string | Uint8Array): ReadConfig | undefined => readConfig(decoded(CONFIG, file));
 
@@ -256,6 +272,15 @@ const INDEX = z.object({
   optimized: truth,
   type: text,
   config: CONFIG.nullish().transform((value) => value ?? undefined),
+});
+const BUCKET_INDEX = z.object({
+  name: text,
+  config: z
+    .object({
+      bucket: z.object({ description: text, config: textMap }).nullish(),
+      bucket_keys: list(z.object({ name: text, description: text, role: text, 'access-key': text, 'secret-key': text })),
+    })
+    .nullish(),
 });
 
 function readConfig(config: z.infer<typeof CONFIG>): ReadConfig | undefined {

@@ -1,6 +1,6 @@
 import { messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
-import { parseBackupConfig, parseBackupIndex } from './backup-index.js';
+import { parseBackupConfig, parseBackupIndex, parseBucketIndex } from './backup-index.js';
 import { parseMetadataYaml, parseWrittenMetadata } from './metadata-yaml.js';
 
 /** What is made of a document, by name: functions do not travel between threads. */
@@ -18,5 +18,6 @@ export const READERS = {
   writtenMetadata: parseWrittenMetadata,
   backupIndex: parseBackupIndex,
   backupConfig: parseBackupConfig,
+  bucketIndex: parseBucketIndex,
 };
 export type Readers = typeof READERS;

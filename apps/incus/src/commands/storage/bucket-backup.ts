@@ -1,11 +1,21 @@
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
-import { exportBackup, importBackup, requireReadable } from '../transfer/backup-file.js';
+import { exportBackup, importBackup, overwriteFlag, requireFreeTarget, requireReadable } from '../transfer/backup-file.js';
 import { BUCKET } from './bucket-kind.js';
 import { locate } from '../objects/kind.js';
 
 const target = textFlag('Cluster member name');
+
+const EXTENSIONS: Readonly<Record<string, string>> = {
+  bzip2: '.tar.bz2',
+  lz4: '.tar.lz4',
+  lzma: '.tar.lzma',
+  none: '.tar',
+  squashfs: '.squashfs',
+  xz: '.tar.xz',
+  zstd: '.tar.zst',
+};
 
 export const exportBucket = command({
   name: 'export',
@@ -13,17 +23,19 @@ export const exportBucket = command({
   short: 'Export storage bucket',
   long: 'Export storage buckets as tarball.',
   example: `incus storage bucket export default b1
-    Saves bucket b1 of the default pool as a tarball.`,
+    Saves bucket b1 of the default pool as b1.tar.gz.`,
   arity: [2, 3],
-  flags: { compression: textFlag('Define a compression algorithm: for backup or none'), target },
+  flags: { compression: textFlag('Define a compression algorithm: for backup or none'), force: overwriteFlag, target },
   async run({ cli, args, flags }) {
     const { client, url } = await locate(BUCKET, cli, args, flags.target);
     await client.requireExtension('storage_bucket_backup');
+    const file = args[2] ?? `${args[1]}${EXTENSIONS[flags.compression.split(' ')[0] ?? ''] ?? '.tar.gz'}`;
+    requireFreeTarget(file, flags.force);
     await exportBackup({
       client,
       url: `${url}/backups`,
       options: { compression_algorithm: flags.compression },
-      file: args[2] ?? 'backup.tar.gz',
+      file,
       quiet: cli.quiet,
       preparing: 'Backing up storage bucket',
       exporting: 'Exporting backup of storage bucket',

@@ -13,6 +13,7 @@ import { deleteVerb, editVerb, getVerb, setVerb, showVerb, unsetVerb } from '../
 import { exportBucket, importBucket } from './bucket-backup.js';
 import { BUCKET } from './bucket-kind.js';
 import { key } from './bucket-key.js';
+import { matchesName, serverFilter } from '../instance/list-filter.js';
 
 const DEFAULT_COLUMNS = 'nd';
 const COLUMNS: Readonly<Record<string, Column<StorageBucket>>> = {
@@ -25,9 +26,12 @@ const COLUMNS: Readonly<Record<string, Column<StorageBucket>>> = {
 const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]<pool>',
+  usage: '[<remote>:]<pool> [<filter>...]',
   short: 'List storage buckets',
   long: `List storage buckets
+
+A filter is <key>=<value>, such as config.user.team=web, or the beginning of a
+name, or a regular expression for it.
 
 Default column layout: nd, with L in clusters and e for all projects
 
@@ -48,10 +52,12 @@ Columns (-c):
     if (pool === '') throw new Error('Missing pool name');
     const everywhere = flags['all-projects'];
     await client.requireExtension(everywhere ? 'storage_buckets_all_projects' : 'storage_buckets');
-    const query = { recursion: 1, 'all-projects': everywhere ? 'true' : undefined };
+    const filters = args.slice(1);
+    const query = { recursion: 1, filter: serverFilter(filters) || undefined, 'all-projects': everywhere ? 'true' : undefined };
     const { value } = await client.get<StorageBucket[]>(path`/1.0/storage-pools/${pool}/buckets`, { query });
+    const items = value.filter(({ name }) => filters.every((filter) => filter.includes('=') || matchesName(filter, name)));
     const columns = flags.columns === DEFAULT_COLUMNS ? defaultColumns(everywhere, await client.isClustered()) : flags.columns;
-    printObjects({ format: flags.format, columns, known: COLUMNS, items: value, type: '[]StorageBucket' });
+    printObjects({ format: flags.format, columns, known: COLUMNS, items, type: '[]StorageBucket' });
   },
 });
 

@@ -78,6 +78,8 @@ export function questionsFor({ method = 'GET', url = '' }: Pick<IncomingMessage,
   const own: Question[] = need === undefined || isMetByRoles(need, project, roles) ? [] : [`${need.entitlement} ${need.type}`];
   const listed = (table: typeof ALWAYS): readonly Question[] => (Object.hasOwn(table, collection) ? table[collection] : undefined) ?? [];
   const questions = [...own, ...listed(ALWAYS)];
+  // It decides whether secret keys are shown.
+  if (collection === 'storage-pools' && path[2] === 'buckets') questions.push('can_edit storage_bucket');
   // Below an instance, only a rebuild names other objects.
   if (reads || method === 'DELETE' || (collection === 'instances' && path.length > 2 && path[2] !== 'rebuild')) return questions;
   if (method === 'POST') questions.push(...listed(FOR_COPIES));

@@ -7,6 +7,7 @@ import { listStoragePools } from '@incus/db/repositories/storage-pools.repositor
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent } from '../../member/joining-messages.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** For a standalone server, which owns everything in its database. */
 export function contentOf(view: View, { id, name }: { readonly id: number; readonly name: string }): ApplicantContent {
@@ -15,7 +16,7 @@ export function contentOf(view: View, { id, name }: { readonly id: number; reado
     'SELECT DISTINCT p.name AS project FROM storage_volumes v JOIN projects p ON p.id = v.project_id',
   );
   const images = view.all<{ project: string }>('SELECT DISTINCT p.name AS project FROM images i JOIN projects p ON p.id = i.project_id');
-  const projects = new Set([...instances, ...volumes, ...images].map(({ project }) => project));
+  const projects = new Set([...instances, ...volumes, ...images, ...listBuckets(view, {})].map(({ project }) => project));
   return {
     projects: [...projects].sort().map((project) => ({ name: project, features: featuresOf(getProject(view, project).config) })),
     pools: listStoragePools(view, id).map((pool) => ({ name: pool.name, driver: pool.driver, isShared: isSharedPool(pool) })),

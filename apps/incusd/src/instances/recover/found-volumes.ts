@@ -4,8 +4,9 @@ import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repositor
 import type { View } from '@incus/db/store/store.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
 import type { FoundInstance, FoundVolume, ScannedPool } from './pool-scan.service.js';
+import type { FoundBucket } from './found-buckets.js';
 
-export type Found = FoundInstance | FoundVolume;
+export type Found = FoundInstance | FoundVolume | FoundBucket;
 
 /** The custom volumes that an instance had, as its description says. */
 export const volumesOf = (view: View, { project, config }: FoundInstance): VolumeKey[] =>

@@ -23,7 +23,7 @@ import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { checkLayout } from '@incus/drivers/storage/layout/layout-check.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import { capabilitiesOf, type UsablePool } from '../../volumes/usable-pool.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
 import { ownerOf } from '../../storage/volume-names.js';
@@ -33,6 +33,7 @@ import { knownConfig } from '../../volumes/known-config.js';
 import { inspectSnapshot, readDescription } from './description-files.js';
 import { type Reconciled, reconcileDescription, type UnlistedSnapshot } from './reconciled-description.js';
 import type { RecoverPool } from './recover.schema.js';
+import { type FoundBucket, unknownBucket } from './found-buckets.js';
 
 /** A volume that the database does not know. */
 export interface FoundInstance extends Reconciled {
@@ -52,7 +53,7 @@ export interface FoundVolume {
 }
 
 interface Found {
-  readonly volumes: readonly (FoundInstance | FoundVolume)[];
+  readonly volumes: readonly (FoundInstance | FoundVolume | FoundBucket)[];
   /** The volumes that cannot be recovered, each with the reason. */
   readonly problems: readonly string[];
 }
@@ -123,7 +124,7 @@ export class PoolScan {
 
   /** A damaged volume does not stop the scan, so that all problems are reported together. */
   private async unknownVolumes(pool: string, usable: UsablePool): Promise<Found> {
-    const volumes: (FoundInstance | FoundVolume)[] = [];
+    const volumes: (FoundInstance | FoundVolume | FoundBucket)[] = [];
     const problems: string[] = [];
     const half = new Set(
       this.local
@@ -137,7 +138,10 @@ export class PoolScan {
         const owner = ownerOf(ref, isDisk);
         // A volume that is being created or removed right now is not lost.
         if (owner === undefined || half.has(`${owner.project}/${owner.name}`)) continue;
-        const one = await (ref.type === 'custom' ? this.customVolume(pool, usable, ref, owner) : this.instance(pool, usable, ref, owner));
+        const one =
+          ref.type === 'bucket'
+            ? this.bucket(usable, owner)
+            : await (ref.type === 'custom' ? this.customVolume(pool, usable, ref, owner) : this.instance(pool, usable, ref, owner));
         if (one === undefined) continue;
         // Otherwise the operator would be asked to create it.
         const invalidProject =
@@ -149,6 +153,12 @@ export class PoolScan {
       }
     }
     return { volumes, problems };
+  }
+
+  /** A pool that members share has no buckets of ours. */
+  private bucket(usable: UsablePool, owner: Omit<FoundBucket, 'kind'>): FoundBucket | undefined {
+    if (capabilitiesOf(usable).shared) return undefined;
+    return this.store.readNow((view) => unknownBucket(view, this.thisMember.id, usable.spec.name, owner));
   }
 
   private async customVolume(
@@ -179,7 +189,7 @@ export class PoolScan {
     const what = `Instance ${quote(name)} in project ${quote(project)}`;
     const { hasInstance, hasVolume } = this.store.readNow((view) => ({
       hasInstance: findInstance(view, project, name) !== undefined,
-      hasVolume: findStorageVolume(view, { pool, project, name, type: ref.type, nodeId: this.thisMember.id }) !== undefined,
+      hasVolume: findStorageVolume(view, { pool, project, name, type, nodeId: this.thisMember.id }) !== undefined,
     }));
     if (hasInstance && hasVolume) return undefined;
     if (hasInstance) throw new Fault('internal', `${what} already has instance DB record, but none for its volume in pool ${quote(pool)}`);

@@ -118,8 +118,7 @@ export class RecoverService {
         for (const error of missingFor(view, volume, onPools)) errors.add(error);
         volumes.push({
           name: volume.name,
-          type: volume.kind === 'custom' ? 'volume' : volume.config.container.type,
-          snapshotCount: volume.kind === 'custom' ? volume.snapshots.length : volume.config.snapshots.length,
+          ...summaryOf(volume),
           project: volume.project,
           pool: spec.name,
         });
@@ -151,8 +150,14 @@ export class RecoverService {
   }
 }
 
+function summaryOf(found: Found): Pick<UnknownVolume, 'type' | 'snapshotCount'> {
+  if (found.kind === 'bucket') return { type: 'bucket', snapshotCount: 0 };
+  if (found.kind === 'custom') return { type: 'volume', snapshotCount: found.snapshots.length };
+  return { type: found.config.container.type, snapshotCount: found.config.snapshots.length };
+}
+
 const assumptionsOf = (found: Found): string[] =>
-  found.kind === 'custom'
+  found.kind !== 'instance'
     ? []
     : found.assumptions.map((text) => `Instance ${quote(found.name)} in project ${quote(found.project)}: ${text}`);
 
@@ -166,7 +171,7 @@ async function leaveAll(scanned: readonly ScannedPool[]): Promise<void> {
  */
 function missingFor(view: View, volume: Found, onPools: ReadonlySet<string>): string[] {
   if (findProject(view, volume.project) === undefined) return [`Project ${quote(volume.project)}`];
-  if (volume.kind === 'custom') return [];
+  if (volume.kind !== 'instance') return [];
   const { profiles, expandedDevices } = volume.config.container;
   const profileProject = effectiveProject(view, volume.project, 'profiles');
   const networkProject = effectiveProject(view, volume.project, 'networks');

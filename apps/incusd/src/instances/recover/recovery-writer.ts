@@ -24,6 +24,8 @@ import type { FoundInstance, FoundVolume, ScannedPool } from './pool-scan.servic
 import { insertRecovered, type Recovered } from './recovered-rows.js';
 import { admit, layered } from '../admission/instance-admission.js';
 import { type Found, volumesOf, textOf, keyOf } from './found-volumes.js';
+import { adminKey } from '../../buckets/core/bucket-checks.js';
+import { insertFoundBucket } from './found-buckets.js';
 
 /** Checks the volumes that a scan has found, and writes their rows. */
 @Injectable()
@@ -39,6 +41,7 @@ export class RecoveryWriter {
     const instances: Recovered[] = [];
     for (const pool of scanned) {
       for (const found of pool.volumes) {
+        if (found.kind === 'bucket') continue;
         try {
           const planned = found.kind === 'instance' ? [this.store.readNow((view) => this.plan(view, pool, found))] : [];
           for (const { instance, found: described } of planned)
@@ -75,6 +78,12 @@ export class RecoveryWriter {
       for (const found of pool.volumes)
         if (found.kind === 'custom' && !refused.has(found))
           await insert(found, (tx) => this.insertVolume(tx, caller, pool, found, attached));
+    for (const { spec, volumes } of scanned)
+      for (const found of volumes) {
+        if (found.kind !== 'bucket') continue;
+        const key = adminKey();
+        await insert(found, async (tx) => insertFoundBucket(tx, caller, { spec, nodeId: this.thisMember.id }, found, key));
+      }
     for (const one of planned)
       await insert(one.found, async (tx) => {
         // A move between pools that a crash interrupted leaves the instance in both.
@@ -143,4 +152,4 @@ export class RecoveryWriter {
 }
 
 const failedRecord = ({ kind, name, project }: Found, cause: unknown): Fault =>
-  faultFrom(`Failed creating ${kind === 'custom' ? 'volume' : 'instance'} ${quote(name)} record in project ${quote(project)}`, cause);
+  faultFrom(`Failed creating ${kind === 'custom' ? 'volume' : kind} ${quote(name)} record in project ${quote(project)}`, cause);

@@ -1,5 +1,5 @@
 /**
- * The gate for configuration. Every repository function that writes an instance, a profile or a custom volume calls it inside its
+ * The gate for configuration. Every repository function that writes an instance, a profile, a custom volume or a bucket calls it inside its
  * transaction, before it writes; so it does not matter by which way the object arrives. Services call the same functions earlier,
  * to refuse before they copy data. See docs/decisions/0023-one-gate-for-configuration.md.
  */
@@ -16,6 +16,7 @@ import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAl
 import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
 import { refuseWitness } from '../witnesses.js';
 import { requireReplicationAllowed } from './replication-rules.js';
+import type { BucketRecord } from '../storage-bucket-rows.js';
 
 /** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
 export function requireInstanceAllowed(view: View, { before, after }: Change<JudgedInstance>): void {
@@ -80,6 +81,13 @@ export function admitVolume(view: View, after: JudgedVolume, before?: StorageVol
   if (after.type !== 'custom') return;
   requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, { volume: { before: known, after } });
   if (isExclusive(after)) requireOneHolder(view, after, known);
+}
+
+/** Judges a bucket that is created or changed. It counts like a custom volume. @throws Fault `invalid` */
+export function admitBucket(view: View, after: Omit<BucketRecord, 'id' | 'location'>, before?: BucketRecord): void {
+  requireVolumeOptions(view, after, before?.config);
+  const volume = { before: before && ({ ...before, kind: 'bucket' } as const), after: { ...after, kind: 'bucket' } as const };
+  requireProjectRules(view, after.project, `bucket ${before === undefined ? 'creation' : 'update'}`, { volume });
 }
 
 /** For a new custom volume and the snapshots that come with it. @throws Fault `invalid`, `forbidden` */

@@ -44,7 +44,7 @@ export function requireProjectRules(view: View, name: string, attempted: string,
     project,
     instances: [...stored.instances.filter((instance) => !replaced.has(instance.name)), ...after.instances],
     profiles: [...stored.profiles.filter((one) => one.name !== profile?.before?.name), ...(profile === undefined ? [] : [profile.after])],
-    volumes: [...stored.volumes.filter(({ id }) => id !== volume?.before?.id), ...after.volumes],
+    volumes: [...stored.volumes.filter(({ id, kind }) => id !== volume?.before?.id || kind !== volume?.before?.kind), ...after.volumes],
   };
   const surroundings = surroundingsOf(view, project);
   try {

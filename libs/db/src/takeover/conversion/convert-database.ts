@@ -10,6 +10,7 @@ import { change, type Finding, obstacle } from '../finding.js';
 import { upgradeRows } from './older-versions.js';
 import type { SourceFacts } from '../source-facts.js';
 import { keepVmHardware } from './vm-hardware.js';
+import { adjustBuckets } from './buckets.js';
 
 /** Tables that need no successor: running operations, the Raft membership, and those that `access-rules.ts` reads. */
 const FORGOTTEN =
@@ -17,7 +18,6 @@ const FORGOTTEN =
 
 /** User-facing names of the objects in these tables. */
 const FEATURES: Readonly<Record<string, string>> = {
-  storage_buckets: 'storage buckets',
   placement_groups: 'placement groups',
   cluster_links: 'cluster links',
 };
@@ -44,6 +44,7 @@ export function convertDatabase(
       keepDomains(taken);
     }
     findings.push(...carryAccessRules(taken, source, server.kind, checkScriptlet), ...adjustKeys(taken), ...adjustRoles(taken));
+    findings.push(...adjustBuckets(taken, source, server));
     keepVmHardware(taken, source, server);
     adjustPaths(taken, server.dir, dir);
     adjustProjects(taken);

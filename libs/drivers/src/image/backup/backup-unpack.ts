@@ -9,7 +9,13 @@ import { unpackArchive } from '../packing/image-unpack.js';
 import { type ArchiveArea, ArchivePolicy, normalName, type UnpackLimits } from '../archive/archive-policy.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { readDocument } from '../../documents/read-document.js';
-import { DESCRIPTION_BYTES_MAX, type ReadConfig, type ReadIndex, type ReadVolumeConfig } from '../../documents/backup-index.js';
+import {
+  type BackedUpBucket,
+  DESCRIPTION_BYTES_MAX,
+  type ReadConfig,
+  type ReadIndex,
+  type ReadVolumeConfig,
+} from '../../documents/backup-index.js';
 import type { TarEntry } from '../archive/tar-format.js';
 import { TarReader } from '../archive/tar-reader.js';
 
@@ -35,6 +41,23 @@ export async function readVolumeBackupIndex(file: string, signal?: AbortSignal):
   if (index.type !== 'custom') throw invalid('The backup is not of a custom volume');
   if (index.volumeConfig === undefined) throw invalid('Valid volume config not found in index');
   return { ...index, config: index.volumeConfig };
+}
+
+/** As {@link readBackupIndex}, of a bucket. */
+export async function readBucketBackupIndex(file: string, signal: AbortSignal): Promise<BackedUpBucket> {
+  const archive = await openArchive(file);
+  const stop = (): void => archive.close();
+  signal.addEventListener('abort', stop, { once: true });
+  try {
+    const reader = new TarReader(archive.tar);
+    for (let entry = await reader.next(); entry !== undefined; entry = await reader.next())
+      if (entry.kind === 'file' && normalName(entry.name) === INDEX)
+        return await readDocument('bucketIndex', await reader.readWhole(DESCRIPTION_BYTES_MAX, INDEX));
+    throw invalid(`Backup is missing at "${INDEX}"`);
+  } finally {
+    signal.removeEventListener('abort', stop);
+    archive.close();
+  }
 }
 
 interface Description {

@@ -19,7 +19,8 @@ export async function foreignSubvolumes(tree: string): Promise<ForeignObject[]> 
   const directory = basename(dirname(tree));
   const kind = directory === FORMER ? basename(tree).split('.')[0] : directory;
   // Snapshots and images are read-only, and no other program knows the name of a staged tree.
-  if (![FOLDERS.container, FOLDERS['virtual-machine'], FOLDERS.custom].includes(kind ?? '') || !isSubvolume(tree)) return [];
+  if (![FOLDERS.container, FOLDERS['virtual-machine'], FOLDERS.custom, FOLDERS.bucket].includes(kind ?? '') || !isSubvolume(tree))
+    return [];
   const isShared = kind === FOLDERS.custom && !existsSync(join(tree, DISK_FILE));
   const isOfGuest = (path: string): boolean => isShared || (kind === FOLDERS.container && path.split('/')[0] === 'rootfs');
   return (await nestedSubvolumes(tree))

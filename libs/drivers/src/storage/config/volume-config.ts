@@ -70,6 +70,7 @@ export function validatePoolConfig(config: Config, driverRules: Rules = {}): voi
 }
 
 function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rules): Rules {
+  if (type === 'bucket') return { size: optional(isSize), ...driverRules };
   const custom = { filesystem: CUSTOM_RULES, block: BLOCK_RULES, iso: {} }[content];
   return {
     ...SNAPSHOT_RULES,
@@ -98,7 +99,8 @@ export function validateVolumeConfig(
     if (!Object.hasOwn(rules, key) && !isUserKey(key)) throw invalid(`Invalid option for volume ${quote(name)} option ${quote(key)}`);
   }
   // The root disk device decides the size of an instance's volume.
-  if (type !== 'custom' && (config['size'] ?? '') !== '') throw invalid('Volume "size" property is not valid for volume type');
+  if (type !== 'custom' && type !== 'bucket' && (config['size'] ?? '') !== '')
+    throw invalid('Volume "size" property is not valid for volume type');
   if (isTrue(config['security.unmapped']) && isTrue(config['security.shifted'])) {
     throw invalid('security.unmapped and security.shifted are mutually exclusive');
   }
@@ -117,6 +119,7 @@ export function withPoolPresets(
     const key = poolKey.slice('volume.'.length);
     if (type !== 'custom' && (key === 'size' || [CUSTOM_RULES, BLOCK_RULES, BACKUP_RULES].some((rules) => Object.hasOwn(rules, key))))
       continue;
+    if (type === 'bucket' && Object.hasOwn(SNAPSHOT_RULES, key)) continue;
     if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
     if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
     if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;

@@ -13,6 +13,7 @@ const PREFIXES: Readonly<Record<VolumeType, { readonly volume: string; readonly 
   'virtual-machine': { volume: 'virtual-machine', snapshots: 'virtual-machine-snapshots' },
   custom: { volume: 'volume', snapshots: 'volume-snapshots' },
   image: { volume: 'image', snapshots: 'image-snapshots' },
+  bucket: { volume: 'bucket', snapshots: 'bucket-snapshots' },
 };
 
 /** How the names of stream files begin. @param snapshot Empty: the volume itself. */

@@ -29,12 +29,12 @@ export interface RemovedNodes {
   readonly examples: readonly string[];
 }
 
-export type VolumeType = 'container' | 'virtual-machine' | 'custom' | 'image';
+export type VolumeType = 'container' | 'virtual-machine' | 'custom' | 'image' | 'bucket';
 
 /** The content type of a custom volume: files, a disk, or a read-only disk. `disk-file.ts` says where disks are. */
 export type VolumeContent = 'filesystem' | 'block' | 'iso';
 
-/** A volume by its name on disk: instances `KEY`, custom `PROJECT_NAME`, images the fingerprint. */
+/** A volume by its name on disk: instances `KEY`, custom volumes and buckets `PROJECT_NAME`, images the fingerprint. */
 export interface VolumeRef {
   readonly type: VolumeType;
   readonly diskName: string;

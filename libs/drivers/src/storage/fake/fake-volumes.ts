@@ -42,7 +42,7 @@ export class FakeVolumes implements Volumes {
 
   async list(pool: PoolSpec): Promise<VolumeRef[]> {
     const found: VolumeRef[] = [];
-    for (const type of ['container', 'virtual-machine', 'custom'] as const)
+    for (const type of ['container', 'virtual-machine', 'custom', 'bucket'] as const)
       for (const diskName of await readdir(join(pool.path, FOLDERS[type]))) found.push({ type, diskName });
     return found;
   }

@@ -62,7 +62,7 @@ export class ContentCheck {
   }
 }
 
-/** In all other volumes the layout check has seen every file. */
+/** In all other volumes the layout check has seen every file, or no guest can reach them. */
 const holdsUserFiles = ({ type, content = 'filesystem' }: VolumeRef): boolean =>
   type === 'container' || (type === 'custom' && content === 'filesystem');
 

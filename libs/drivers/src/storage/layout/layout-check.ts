@@ -21,7 +21,8 @@ const DIRECTORIES: ReadonlySet<string> = new Set(['rootfs', 'templates']);
  * @throws Fault `invalid`, naming the file
  */
 export async function checkLayout(path: string, { type, content = 'filesystem' }: Pick<VolumeRef, 'type' | 'content'>): Promise<void> {
-  if (type === 'custom' && content === 'filesystem') return;
+  // The S3 server opens only plain files, and checks that itself.
+  if (type === 'bucket' || (type === 'custom' && content === 'filesystem')) return;
   let hasRootfs = false;
   const pending = [''];
   for (let directory = pending.pop(); directory !== undefined; directory = pending.pop()) {

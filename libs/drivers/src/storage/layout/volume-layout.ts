@@ -14,6 +14,7 @@ export const FOLDERS: Readonly<Record<VolumeType, string>> = {
   'virtual-machine': 'virtual-machines',
   custom: 'custom',
   image: 'images',
+  bucket: 'buckets',
 };
 
 /**
@@ -87,7 +88,7 @@ export async function presentVolume(pool: PoolSpec, volume: VolumeRef): Promise<
 /** See `Volumes.list`. */
 export async function listVolumes(pool: PoolSpec): Promise<VolumeRef[]> {
   const found: VolumeRef[] = [];
-  for (const type of ['container', 'virtual-machine', 'custom'] as const) {
+  for (const type of ['container', 'virtual-machine', 'custom', 'bucket'] as const) {
     const entries = await readdir(join(pool.path, FOLDERS[type]), { withFileTypes: true });
     for (const entry of entries) if (entry.isDirectory()) found.push({ type, diskName: entry.name });
   }
@@ -130,7 +131,7 @@ export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
 export function closeVolume(path: string, volume: VolumeSpec): void {
   if (volume.type !== 'custom') {
     chownSync(path, 0, 0);
-    chmodSync(path, 0o100);
+    chmodSync(path, volume.type === 'bucket' ? 0o711 : 0o100);
     return;
   }
   const number = (key: string, radix: number): number => Number.parseInt(volume.config[key] ?? '0', radix) || 0;

@@ -43,11 +43,12 @@ function nameIn(folder: string, rest: readonly string[]): string {
 /** What `stagingPath` makes, and the trees beside and below it. */
 const STAGED = /^[a-z]+-[0-9a-f]{16}(-smaller|\+\d+)?$/;
 const ANY_NAME = /^(?!\.\.?$)./;
-/** The names that volumes have on disk, by directory. Custom volumes begin with their project. */
+/** The names that volumes have on disk, by directory. Custom volumes and buckets begin with their project. */
 const NAMES: ReadonlyMap<string, RegExp> = new Map([
   [FOLDERS.container, ANY_NAME],
   [FOLDERS['virtual-machine'], ANY_NAME],
   [FOLDERS.custom, /^[^_]+_./],
+  [FOLDERS.bucket, /^[^_]+_./],
   [FOLDERS.image, /^[0-9a-f]{64}$/],
 ]);
 
@@ -69,7 +70,7 @@ export function pathOfName(pool: PlacedPool, name: string): string | undefined {
 
 function partsOf(pool: PlacedPool, folder: string, volume: string, snapshot: string | undefined): string[] | undefined {
   const isVolume = (kind: string, name: string): boolean =>
-    NAMES.get(kind)?.test(name) === true && !(pool.ofDisks === true && kind === FOLDERS.container);
+    NAMES.get(kind)?.test(name) === true && !(pool.ofDisks === true && (kind === FOLDERS.container || kind === FOLDERS.bucket));
   if (folder === STAGING.slice(1)) return STAGED.test(volume) ? [STAGING, ...volume.split('+')] : undefined;
   if (folder === FORMER.slice(1)) {
     const [, kind = '', name = ''] = /^([^.]+)\.(.+)$/.exec(volume) ?? [];
@@ -77,7 +78,9 @@ function partsOf(pool: PlacedPool, folder: string, volume: string, snapshot: str
   }
   if (!isVolume(folder, volume)) return undefined;
   if (snapshot === undefined) return [folder, volume];
-  return folder === FOLDERS.image || !ANY_NAME.test(snapshot) ? undefined : [`${folder}-snapshots`, volume, snapshot];
+  return folder === FOLDERS.image || folder === FOLDERS.bucket || !ANY_NAME.test(snapshot)
+    ? undefined
+    : [`${folder}-snapshots`, volume, snapshot];
 }
 
 /** @throws Fault `invalid` for a path that the next start would not find by the name of its logical volume */

@@ -137,10 +137,10 @@ export function isGuestDisk(
   pool: PoolSpec,
   { name, isZvol, contentType }: Pick<Dataset, 'name' | 'isZvol'> & { readonly contentType: string },
 ): boolean {
-  if (!isZvol) return false;
   const [folder = '', volume = ''] = datasetPart(name)
     .slice(rootOf(pool).length + 1)
     .split('/');
+  if (!isZvol || folder === FOLDERS.bucket) return false;
   if (!folder.startsWith(FOLDERS.custom))
     return contentType !== 'filesystem' && (folder === DELETED ? datasetPart(name) : volume).endsWith(DISK);
   // Stock servers do not set the property on copies.

@@ -1,0 +1,65 @@
+import { z } from 'zod';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { openArchive } from '@incus/drivers/image/archive/archive-stream.js';
+import { encodeEntry, padding, type TarEntry } from '@incus/drivers/image/archive/tar-format.js';
+import { TarReader } from '@incus/drivers/image/archive/tar-reader.js';
+import type { CarriedObject } from '../core/bucket-storage.js';
+import { checkedAttributes, parseStored } from '../objects/object-meta.js';
+import { bytesOf, textOf } from '../protocol/s3-request.js';
+
+/** A backup has the format of Incus: `backup/index.yaml`, then each object as `backup/bucket/KEY`. Incus skips the two additions. */
+
+const OBJECTS = 'backup/bucket/';
+/** The objects whose keys end in a slash, with `.folder` in its place. */
+const FOLDERS = 'backup/bucket-folders/';
+/** The extended attribute with the content type and the metadata of an object. */
+const ATTRIBUTES = 'user.incus.object';
+
+const headerOf = (name: string, storedBytes: number, at: Date, xattrs: TarEntry['xattrs']): Buffer =>
+  encodeEntry({
+    ...{ kind: 'file', name: bytesOf(name), linkName: '', mode: 0o600, uid: 0, gid: 0, mtime: String(Math.floor(at.getTime() / 1000)) },
+    ...{ storedBytes, deviceMajor: 0, deviceMinor: 0, xattrs, sparse: undefined },
+  });
+
+/** The entries of the archive, without its end. */
+export async function* archiveEntries(index: string, objects: AsyncIterable<CarriedObject>): AsyncGenerator<Buffer> {
+  const body = Buffer.from(index);
+  yield Buffer.concat([headerOf('backup/index.yaml', body.length, new Date(), new Map()), body, padding(body.length)]);
+  for await (const { key, content, attributes, modifiedAt } of objects) {
+    const json = JSON.stringify(attributes);
+    const name = key.endsWith('/') ? `${FOLDERS}${key.slice(0, -1)}.folder` : `${OBJECTS}${key}`;
+    yield headerOf(name, content.bytes, modifiedAt, new Map(json === '{}' ? [] : [[ATTRIBUTES, Buffer.from(json)]]));
+    yield* content.chunks;
+    yield padding(content.bytes);
+  }
+}
+
+/** The caller validates the keys. @throws Fault `invalid` for a damaged archive, and for links and devices */
+export async function* archivedObjects(file: string, signal: AbortSignal): AsyncGenerator<CarriedObject> {
+  const archive = await openArchive(file);
+  const stop = (): void => archive.close();
+  signal.addEventListener('abort', stop, { once: true });
+  try {
+    const reader = new TarReader(archive.tar);
+    for (let entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
+      const key = keyOf(textOf(entry.name).replace(/^\.\//, ''));
+      if (key === undefined || entry.kind === 'directory') continue;
+      if (entry.kind !== 'file' || entry.sparse !== undefined || bytesOf(textOf(entry.name)) !== entry.name)
+        throw invalid(`The entry ${quote(key.slice(0, 200))} of the backup is not a plain file with a UTF-8 name`);
+      const attributes = checkedAttributes(parseStored(z.unknown(), entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}'));
+      const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), Date.now()));
+      yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt };
+    }
+    await archive.finish();
+    signal.throwIfAborted();
+  } finally {
+    signal.removeEventListener('abort', stop);
+    archive.close();
+  }
+}
+
+function keyOf(name: string): string | undefined {
+  if (name.startsWith(FOLDERS)) return `${name.slice(FOLDERS.length).replace(/\.folder$/, '')}/`;
+  return name.startsWith(OBJECTS) ? name.slice(OBJECTS.length) : undefined;
+}

@@ -1,0 +1,74 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { bucketBackups } from '@incus/db/repositories/backups.repository.js';
+import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { type BucketRecord, getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { descriptionYaml } from '@incus/drivers/documents/description-yaml.js';
+import { packTar } from '@incus/drivers/image/packing/image-pack.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import type { BackupPlace } from '../../volumes/backups/backup-files.js';
+import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js';
+import { bucketOwner } from '../../volumes/owner-key.js';
+import { bucketAddress, bucketPlace } from '../core/bucket-names.js';
+import { renderBucket } from '../core/bucket-render.js';
+import { LocalBuckets } from '../core/local-buckets.js';
+import { archiveEntries } from './bucket-archive.js';
+
+/** The parts of backups that are specific to buckets. */
+@Injectable()
+export class BucketBackupKind implements BackupKind<BucketRecord> {
+  readonly event = 'storage-bucket-backup';
+  readonly table = bucketBackups;
+  readonly key = bucketOwner;
+  readonly owner = getBucketById;
+  readonly texts = {
+    create: 'Creating bucket backup',
+    rename: 'Renaming bucket backup',
+    remove: 'Deleting bucket backup',
+    failure: 'Create bucket backup',
+  };
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+  ) {}
+
+  /** `BucketChanges` has done it. */
+  settle(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  place(bucket: BucketRecord): BackupPlace {
+    return bucketPlace(bucket);
+  }
+
+  address(bucket: BucketRecord): readonly string[] {
+    return bucketAddress(bucket);
+  }
+
+  shown({ pool, project, name }: BucketRecord): string {
+    return `${pool}/${project}/${name}`;
+  }
+
+  createdContext(): Readonly<Record<string, unknown>> {
+    return {};
+  }
+
+  isStreaming(): boolean {
+    return false;
+  }
+
+  /** Clients keep writing. Each object is packed as it was when its turn came. */
+  async pack({ id }: BucketRecord, order: PackOrder): Promise<void> {
+    const { bucket, keys } = this.store.readNow((view) => ({ bucket: getBucketById(view, id), keys: listBucketKeys(view, id) }));
+    const { name, pool } = bucket;
+    const config = { bucket: renderBucket(bucket, ''), bucket_keys: keys };
+    const index = descriptionYaml({ name, backend: this.mounts.usable(pool).driver.definition.name, pool, type: 'bucket', config });
+    await this.local.read(bucket, order.signal, (objects, signal) =>
+      // tar adds only the end of the archive.
+      packTar(['--files-from=/dev/null'], { ...order, signal, before: () => archiveEntries(index, objects) }),
+    );
+  }
+}

@@ -1,0 +1,81 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import type { StorageBucketKey, StorageBucketsPost } from '@incus/api/storage/storage-bucket.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
+import { requireName } from '@incus/api/values/names.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
+import { insertBucketKey } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { admitNewBucket, insertBucket, type NewBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import type { Caller } from '../../access/caller.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import { capabilitiesOf } from '../../volumes/usable-pool.js';
+import { BucketChanges } from './bucket-changes.js';
+import { bucketNameError } from './bucket-checks.js';
+import { bucketEvent, projectOfBuckets } from './bucket-names.js';
+import type { CarriedObject } from './bucket-storage.js';
+import { LocalBuckets } from './local-buckets.js';
+
+export interface BucketContent {
+  readonly keys: readonly StorageBucketKey[];
+  /** Undefined: the bucket is empty. */
+  readonly objects?: AsyncIterable<CarriedObject>;
+}
+
+/** Creates buckets, empty or from a backup. */
+@Injectable()
+export class BucketCreation {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(BucketChanges) private readonly changes: BucketChanges,
+    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+  ) {}
+
+  /** @throws Fault if the pool cannot get a bucket now */
+  requirePool(pool: string): void {
+    this.peers.gate.require('storageBuckets', 'create a storage bucket');
+    // Each member would count the size and serialize the writes for itself.
+    if (capabilitiesOf(this.mounts.usable(pool)).shared) throw invalid('Storage pool does not support buckets: its members share it');
+  }
+
+  /** Validates a new bucket. @throws Fault */
+  async plan(caller: Caller, pool: string, post: StorageBucketsPost): Promise<NewBucket> {
+    return this.store.read((view) => {
+      const project = projectOfBuckets(view, caller, pool);
+      this.requirePool(pool);
+      requireName(bucketNameError, post.name);
+      const { driver, spec } = this.mounts.usable(pool);
+      const config = withPoolPresets(spec.config, 'bucket', post.config);
+      requireShortLists([config]);
+      validateChanges(config, withPoolPresets(spec.config, 'bucket', {}), (judged) => driver.volumes.validate('bucket', judged, post.name));
+      const bucket = { pool, project, name: post.name, nodeId: this.mounts.memberId(view), description: post.description, config };
+      admitNewBucket(view, bucket);
+      return bucket;
+    });
+  }
+
+  /** The data comes first and the rows last, so that a bucket exists completely or not at all. */
+  create(caller: Caller, bucket: NewBucket, { keys, objects }: BucketContent, signal: AbortSignal): Promise<void> {
+    return this.changes.inTurn(bucket, async () => {
+      await this.store.read((view) => admitNewBucket(view, bucket));
+      await this.local.requireFree(bucket);
+      await this.changes.creation(bucket, async (undo) => {
+        await this.local.create(bucket, objects, undo, signal);
+        await this.store.transaction(async (tx) => {
+          if (projectOfBuckets(tx, caller, bucket.pool) !== bucket.project)
+            throw conflict('The project was changed during the request; try again');
+          if (getStoragePool(tx, 0, bucket.pool).status !== 'Created') throw notFound('Storage pool not found');
+          const id = insertBucket(tx, bucket);
+          for (const key of keys) insertBucketKey(tx, id, key);
+          tx.emit(bucketEvent(caller, 'created', bucket));
+        });
+      });
+    });
+  }
+}

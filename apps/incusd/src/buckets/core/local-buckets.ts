@@ -1,0 +1,101 @@
+import { mkdir } from 'node:fs/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
+import { runOk } from '@incus/drivers/host/process.js';
+import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
+import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { PoolMounts } from '../../storage/pool-mounts.js';
+import { walkKeys } from '../objects/key-walk.js';
+import { attributesOf } from '../objects/object-meta.js';
+import { requireNewKey } from '../objects/object-names.js';
+import { ObjectStore } from '../objects/object-store.js';
+import { bytesOf, textOf } from '../protocol/s3-request.js';
+import { bucketRef } from './bucket-names.js';
+import type { BucketSpec, BucketStorage, CarriedObject } from './bucket-storage.js';
+import { OpenBuckets } from './open-buckets.js';
+
+const SYNC_MS_MAX = 3600_000;
+
+/** Buckets that are volumes in the pools of this member. */
+@Injectable()
+export class LocalBuckets implements BucketStorage {
+  constructor(
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(OpenBuckets) private readonly open: OpenBuckets,
+  ) {}
+
+  async requireFree(bucket: BucketName): Promise<void> {
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    if (await driver.volumes.exists(spec, bucketRef(bucket)))
+      throw conflict(`The storage pool has data of a bucket ${quote(bucket.name)} that the database lacks. Run "incus admin recover"`);
+  }
+
+  async create(bucket: BucketSpec, objects: AsyncIterable<CarriedObject> | undefined, undo: Undo, signal: AbortSignal): Promise<void> {
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    // The rows of a former bucket of this name may have gone with the membership in a cluster.
+    await this.open.whileClosed(bucket, () =>
+      driver.volumes.create(spec, { ...bucketRef(bucket), config: bucket.config }, signal, async (directory) => {
+        const store = await ObjectStore.open(directory, signal, false);
+        await mkdir(store.data, { mode: 0o700 });
+        if (objects === undefined) return;
+        store.space.limit = sizeOf(bucket.config);
+        for await (const { key, content, attributes, modifiedAt } of objects) {
+          requireNewKey(key);
+          await store.write(key, content, { attributes, modifiedAt });
+        }
+        await runOk(['sync', '--file-system', directory], { timeoutMs: SYNC_MS_MAX, signal });
+      }),
+    );
+    undo.add('remove the volume of the bucket', () => this.remove(bucket));
+  }
+
+  async update(bucket: BucketRecord, config: ConfigMap, undo: Undo): Promise<void> {
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    const [before, after] = [bucket.config, config].map((one) => ({ ...bucketRef(bucket), config: one })) as [VolumeSpec, VolumeSpec];
+    await driver.volumes.update(spec, after, before.config);
+    undo.add('restore the configuration of the volume', () => driver.volumes.update(spec, before, after.config));
+    const [from = Infinity, to = Infinity] = [sizeOf(before.config), sizeOf(after.config)];
+    if (from === to) return;
+    const resize = (): Promise<void> => driver.volumes.setSize(spec, after);
+    // A file system on a block device is unmounted to shrink it.
+    await (to < from ? this.open.whileClosed(bucket, resize) : resize());
+    undo.add('restore the size of the volume', () => driver.volumes.setSize(spec, before));
+  }
+
+  remove(bucket: BucketName): Promise<void> {
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    return this.open.whileClosed(bucket, () => driver.volumes.delete(spec, bucketRef(bucket)));
+  }
+
+  read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
+    return this.open.use(bucket, signal, async (store, ending) => {
+      const objects = objectsOf(store, ending);
+      try {
+        await work(objects, ending);
+      } finally {
+        await objects.return(undefined);
+      }
+    });
+  }
+}
+
+async function* objectsOf(store: ObjectStore, signal: AbortSignal): AsyncGenerator<CarriedObject> {
+  for await (const bytes of walkKeys(store.data, { prefix: '', after: '', isShallow: false, signal })) {
+    const key = textOf(bytes);
+    if (bytesOf(key) !== bytes) throw invalid(`The key ${quote(key)} is not valid UTF-8. Rename its file in the storage pool`);
+    const object = await store.read(key);
+    // A client has deleted it since the walk.
+    if (object === undefined) continue;
+    const { meta } = object;
+    try {
+      const content = { bytes: meta.size, chunks: object.content(signal) };
+      yield { key, content, attributes: attributesOf(meta), modifiedAt: new Date(meta.last_modified) };
+    } finally {
+      await object.close();
+    }
+  }
+}

@@ -1,0 +1,51 @@
+import { z } from 'zod';
+import { S3Error } from '../protocol/s3-error.js';
+
+/** Headers that are stored with an object. Incus stores none of them. */
+export const STORED_HEADERS = ['cache-control', 'content-disposition', 'content-encoding', 'content-language', 'expires'] as const;
+
+const ATTRIBUTES_BYTES_MAX = 2560;
+
+const value = z.string().regex(/^[^\0-\x08\n-\x1f\x7f]*$/);
+const values = z.record(z.string().regex(/^[\w!#$%&'*+.^`|~-]+$/), value);
+const AttributesSchema = z.object({
+  content_type: value.optional(),
+  user_meta: values.optional(),
+  headers: z.partialRecord(z.enum(STORED_HEADERS), value).optional(),
+});
+const time = z.string().refine((text) => !Number.isNaN(Date.parse(text)));
+
+/** The JSON of `KEY.meta`. Only this server writes `key` and `headers`. */
+export const MetaSchema = AttributesSchema.extend({
+  etag: z.string().regex(/^[\w-]+$/),
+  size: z.number(),
+  last_modified: time,
+  key: z.string().optional(),
+});
+/** The JSON of `upload.json`. */
+export const UploadSchema = AttributesSchema.extend({ key: z.string(), initiated: time });
+
+/** What a client says about an object. */
+export type Attributes = z.infer<typeof AttributesSchema>;
+export type ObjectMeta = z.infer<typeof MetaSchema>;
+export type UploadInfo = z.infer<typeof UploadSchema>;
+
+/** Drops all other fields. @throws S3Error */
+export function checkedAttributes(given: unknown): Attributes {
+  const { data } = AttributesSchema.safeParse(given);
+  if (data === undefined) throw new S3Error('InvalidArgument', 'The metadata has a name or value that no header can have');
+  if (Buffer.byteLength(JSON.stringify(data)) > ATTRIBUTES_BYTES_MAX)
+    throw new S3Error('MetadataTooLarge', `The metadata has more than ${ATTRIBUTES_BYTES_MAX} bytes`);
+  return data;
+}
+
+export const attributesOf = ({ content_type, user_meta, headers }: Attributes): Attributes => ({ content_type, user_meta, headers });
+
+/** Undefined for a file that a crash has damaged. */
+export function parseStored<T>(schema: z.ZodType<T>, json: string): T | undefined {
+  try {
+    return schema.safeParse(JSON.parse(json)).data;
+  } catch {
+    return undefined;
+  }
+}

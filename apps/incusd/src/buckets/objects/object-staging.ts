@@ -1,0 +1,84 @@
+import { createHash, randomUUID } from 'node:crypto';
+import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { S3Error } from '../protocol/s3-error.js';
+import { MetaSchema, parseStored } from './object-meta.js';
+import { fileOf, META } from './object-names.js';
+import { isReal, PIECE_BYTES, readSmall, syncFile } from './plain-files.js';
+
+/** Exactly `bytes` bytes. */
+export interface Content {
+  readonly bytes: number;
+  readonly chunks: AsyncIterable<Buffer> | Iterable<Buffer>;
+}
+
+export const contentOf = (text: string): Content => ({ bytes: Buffer.byteLength(text), chunks: [Buffer.from(text)] });
+
+/**
+ * The directory in which files are written before they get their names.
+ *
+ * An object is two files, `NAME` and `NAME.meta`. The rename of the first one publishes it. So after a crash, metadata that is still
+ * here without its content belongs to a published object, and everything else is dropped.
+ */
+export class ObjectStaging {
+  private readonly directory: string;
+
+  constructor(
+    volume: string,
+    private readonly isDurable: boolean,
+  ) {
+    this.directory = join(volume, '.staging');
+  }
+
+  /** Needs no free space. Safe to repeat. */
+  async recover(data: string): Promise<void> {
+    const names = new Set((await ifPresent(lstat(this.directory)))?.isDirectory() === true ? await readdir(this.directory) : []);
+    for (const name of [...names].filter((one) => one.endsWith(META))) {
+      const staged = join(this.directory, name);
+      const key = names.has(name.slice(0, -META.length)) ? undefined : parseStored(MetaSchema, (await readSmall(staged)) ?? '')?.key;
+      const target = join(data, `${fileOf(key ?? '')}${META}`);
+      if (key !== undefined && target.startsWith(`${data}/`) && (await isReal(dirname(target)))) await rename(staged, target);
+      else await rm(staged, { recursive: true });
+    }
+    await rm(this.directory, { recursive: true, force: true });
+  }
+
+  /** Runs `work` with an unused path, and removes what it leaves there. */
+  async withPath<T>(work: (staged: string) => Promise<T>): Promise<T> {
+    await mkdir(this.directory, { recursive: true, mode: 0o700 });
+    const staged = join(this.directory, randomUUID());
+    try {
+      return await work(staged);
+    } finally {
+      // In this order: see the class.
+      for (const path of [`${staged}${META}`, staged]) await rm(path, { force: true });
+    }
+  }
+
+  /** @returns The MD5 of the content, in hex. @throws S3Error if it has a different length */
+  async write(path: string, { bytes, chunks }: Content): Promise<string> {
+    const handle = await open(path, 'wx', 0o600);
+    try {
+      const md5 = createHash('md5');
+      const buffer = Buffer.allocUnsafe(Math.min(bytes, PIECE_BYTES));
+      let [received, filled] = [0, 0];
+      for await (const chunk of chunks) {
+        received += chunk.length;
+        if (received > bytes) break;
+        md5.update(chunk);
+        for (let at = 0; at < chunk.length; ) {
+          const copied = chunk.copy(buffer, filled, at);
+          [at, filled] = [at + copied, (filled + copied) % buffer.length];
+          if (filled === 0) await handle.writeFile(buffer);
+        }
+      }
+      if (received !== bytes) throw new S3Error('IncompleteBody', `The body does not have the announced ${bytes} bytes`);
+      await handle.writeFile(buffer.subarray(0, filled));
+      if (this.isDurable) await syncFile(handle);
+      return md5.digest('hex');
+    } finally {
+      await handle.close();
+    }
+  }
+}

@@ -1,0 +1,233 @@
+import { createHash } from 'node:crypto';
+import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { quote } from '@incus/api/values/go-text.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { KeyedTurns } from '../../volumes/keyed-turns.js';
+import { notInS3, S3Error } from '../protocol/s3-error.js';
+import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
+import { hasObjects } from './key-walk.js';
+import { type Attributes, MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';
+import { DATA, fileOf, META, MINIO, TEMPORARY } from './object-names.js';
+import { type Content, contentOf, ObjectStaging } from './object-staging.js';
+import { isReal, openPlain, piecesOf, type PlainFile, readSmall, syncDirectory } from './plain-files.js';
+
+/** It keeps its content when the object is replaced or deleted. The caller closes it. */
+export interface OpenObject {
+  readonly meta: ObjectMeta;
+  readonly content: (signal: AbortSignal, start?: number, bytes?: number) => AsyncIterable<Buffer>;
+  close(): Promise<void>;
+}
+
+export interface WriteOptions {
+  readonly attributes?: Attributes;
+  /** Default: the MD5 of the content. */
+  readonly etag?: string;
+  /** Default: now. */
+  readonly modifiedAt?: Date;
+  /** May refuse the write. It runs before the content is read, and again when no other change can come in between. */
+  readonly precondition?: (() => Promise<void>) | undefined;
+  /** The content is a copy of parts that count against the size already. */
+  readonly isPrepaid?: boolean;
+}
+
+const CHANGES = 'changes';
+const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+
+/**
+ * The objects of one bucket. Callers validate keys first: see `keyError`.
+ *
+ * 1. A reader gets content and metadata of the same write, also after a crash.
+ * 2. A change is on the disk when it resolves.
+ * 3. Changes get their names one at a time. Their content is written side by side before that.
+ */
+export class ObjectStore {
+  readonly space = new BucketSpace();
+  readonly data: string;
+  private readonly staging: ObjectStaging;
+  private readonly turns = new KeyedTurns();
+
+  private constructor(
+    volume: string,
+    private readonly closing: AbortSignal,
+    private readonly isDurable: boolean,
+  ) {
+    this.data = join(volume, DATA);
+    this.staging = new ObjectStaging(volume, isDurable);
+  }
+
+  /** Only one may be open for a volume. @param isDurable False: the caller syncs the file system at the end. */
+  static async open(volume: string, closing: AbortSignal, isDurable = true): Promise<ObjectStore> {
+    const store = new ObjectStore(await realpath(volume), closing, isDurable);
+    if ((await ifPresent(lstat(join(volume, MINIO)))) !== undefined)
+      throw notInS3("buckets in MinIO's format. Incus 7.0 converts one when a client first reads it");
+    await store.staging.recover(store.data);
+    return store;
+  }
+
+  inTurn<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.turns.run(name, work);
+  }
+
+  async read(key: string): Promise<OpenObject | undefined> {
+    const path = join(this.data, fileOf(key));
+    const [stored, file] = await this.turns.run(path, async () =>
+      (await isReal(dirname(path))) ? ([await storedMeta(path), await openPlain(path)] as const) : [],
+    );
+    if (file === undefined) return undefined;
+    const { handle, stats } = file;
+    try {
+      if (stored === undefined && key.endsWith(TEMPORARY)) {
+        await handle.close();
+        return undefined;
+      }
+      const meta = stored?.size === stats.size ? stored : await this.inferMeta(path, file);
+      const content: OpenObject['content'] = (signal, start = 0, bytes = meta.size) => piecesOf(handle, start, bytes, signal);
+      return { meta, content, close: () => handle.close() };
+    } catch (error) {
+      await handle.close();
+      throw error;
+    }
+  }
+
+  async describe(key: string): Promise<ObjectMeta | undefined> {
+    const object = await this.read(key);
+    await object?.close();
+    return object?.meta;
+  }
+
+  /** @throws S3Error */
+  async write(key: string, content: Content, options: WriteOptions = {}): Promise<ObjectMeta> {
+    const path = join(this.data, fileOf(key));
+    await options.precondition?.();
+    if (this.space.needsCount) await this.turns.run(CHANGES, async () => (this.space.used ??= await measure(this.data, this.closing)));
+    const release = this.space.reserve(options.isPrepaid === true ? 0 : chargeOf(content.bytes));
+    const stage = async (staged: string): Promise<ObjectMeta> => {
+      const md5 = await this.staging.write(staged, content);
+      const modified = (options.modifiedAt ?? new Date()).toISOString();
+      const meta = { ...options.attributes, etag: options.etag ?? md5, size: content.bytes, last_modified: modified, key };
+      await this.staging.write(`${staged}${META}`, contentOf(JSON.stringify(meta)));
+      await this.turns.run(CHANGES, async () => {
+        await options.precondition?.();
+        await this.makeParents(key);
+        await this.turns.run(path, () => this.publish(key, staged, content.bytes));
+        release();
+      });
+      return meta;
+    };
+    const meta = await this.staging.withPath(stage).finally(release);
+    if (this.isDurable) await syncDirectory(dirname(path));
+    return meta;
+  }
+
+  /** Needs no free space. A missing object is no error. */
+  async remove(key: string, precondition?: () => Promise<void>): Promise<void> {
+    const path = join(this.data, fileOf(key));
+    const changed = await this.turns.run(CHANGES, async () => {
+      await precondition?.();
+      const stats = (await isReal(dirname(path))) ? await ifPresent(lstat(path)) : undefined;
+      if (stats?.isFile() !== true) return undefined;
+      await this.turns.run(path, async () => {
+        await unlink(path);
+        this.space.add(-chargeOf(stats.size));
+        await rm(`${path}${META}`, { force: true });
+      });
+      return this.prune(dirname(path));
+    });
+    if (changed !== undefined) await syncDirectory(changed);
+  }
+
+  /** Removes a directory with everything in it. @param name Relative to the objects. @param last The file that goes last. */
+  async removeDirectory(name: string, last: string): Promise<void> {
+    const path = join(this.data, name);
+    const changed = await this.turns.run(CHANGES, async () => {
+      if (await isReal(path)) await this.discard(path, last);
+      return (await isReal(dirname(path))) ? this.prune(dirname(path)) : this.data;
+    });
+    await syncDirectory(changed);
+  }
+
+  private async discard(directory: string, last = ''): Promise<void> {
+    const freed = this.space.used === undefined ? 0 : BLOCK_BYTES + (await measure(directory, this.closing));
+    try {
+      for (const name of await readdir(directory)) if (name !== last) await rm(join(directory, name), { recursive: true });
+      await rm(directory, { recursive: true });
+      this.space.add(-freed);
+    } catch (error) {
+      this.space.used = undefined;
+      throw error;
+    }
+  }
+
+  /** Removes empty directories upwards. @returns The first one that stays. */
+  private async prune(from: string): Promise<string> {
+    let directory = from;
+    try {
+      for (; directory !== this.data; directory = dirname(directory)) {
+        await rmdir(directory);
+        this.space.add(-BLOCK_BYTES);
+      }
+    } catch (error) {
+      if (!['ENOTEMPTY', 'EEXIST', 'EBUSY'].includes(codeOf(error))) throw error;
+    }
+    return directory;
+  }
+
+  private async makeParents(key: string): Promise<void> {
+    const segments = key.split('/').slice(0, -1);
+    const parent = join(this.data, ...segments);
+    if ((await isReal(parent)) && (await lstat(parent)).isDirectory()) return;
+    for (let depth = 0; depth <= segments.length; depth++) {
+      const stats = await ifPresent(lstat(join(this.data, ...segments.slice(0, depth))));
+      if (stats?.isDirectory() === true) continue;
+      if (stats !== undefined) throw collision(key, `${quote(segments.slice(0, depth).join('/'))} is an object`);
+      const bytes = (segments.length - Math.max(depth - 1, 0)) * BLOCK_BYTES;
+      this.space.require(bytes);
+      await mkdir(parent, { recursive: true, mode: 0o700 });
+      return this.space.add(bytes);
+    }
+  }
+
+  private async publish(key: string, staged: string, bytes: number): Promise<void> {
+    const path = join(this.data, fileOf(key));
+    const [former, formerMeta] = await Promise.all([path, `${path}${META}`].map((one) => ifPresent(lstat(one))));
+    for (const directory of [former?.isDirectory() && path, formerMeta?.isDirectory() && `${path}${META}`]) {
+      if (!directory) continue;
+      if (await hasObjects(directory)) throw collision(key, 'other keys begin with it and a slash');
+      await this.discard(directory);
+    }
+    await rename(staged, path);
+    this.space.add(chargeOf(bytes) - (former?.isFile() === true ? chargeOf(former.size) : 0));
+    try {
+      await rename(`${staged}${META}`, `${path}${META}`);
+    } catch (error) {
+      // The old metadata must not describe the new content.
+      await rm(`${path}${META}`, { force: true });
+      throw error;
+    }
+  }
+
+  /** For an object that Incus has converted from MinIO, or whose write it did not finish. */
+  private async inferMeta(path: string, { handle, stats }: PlainFile): Promise<ObjectMeta> {
+    const md5 = createHash('md5');
+    for await (const piece of piecesOf(handle, 0, stats.size, this.closing)) md5.update(piece);
+    const meta = { etag: md5.digest('hex'), size: stats.size, last_modified: stats.mtime.toISOString() };
+    const save = async (staged: string): Promise<void> => {
+      await this.staging.write(staged, contentOf(JSON.stringify(meta)));
+      await this.turns.run(path, async () => {
+        if ((await ifPresent(lstat(path)))?.ino === stats.ino) await rename(staged, `${path}${META}`);
+      });
+    };
+    await this.staging.withPath(save).catch((error: unknown) => {
+      // The file only spares the next reader this work, so reading must succeed without it.
+      if (!['ENOSPC', 'EDQUOT', 'EROFS', 'EISDIR', 'ENOENT'].includes(codeOf(error))) throw error;
+    });
+    return meta;
+  }
+}
+
+const storedMeta = async (path: string): Promise<ObjectMeta | undefined> =>
+  parseStored(MetaSchema, (await readSmall(`${path}${META}`)) ?? '');
+
+const collision = (key: string, reason: string): S3Error =>
+  new S3Error('InvalidRequest', `The key ${quote(key)} cannot be stored: ${reason}`);

@@ -1,0 +1,71 @@
+import { constants, type Stats } from 'node:fs';
+import { type FileHandle, lstat, open, realpath } from 'node:fs/promises';
+import { Fault } from '@incus/base/fault.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { KeyedTurns } from '../../volumes/keyed-turns.js';
+
+/** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
+
+export const PIECE_BYTES = 256 * 1024;
+const SMALL_BYTES_MAX = 1024 * 1024;
+
+/** Whether the path exists, and no part of it is a link. */
+export const isReal = async (path: string): Promise<boolean> => (await ifPresent(realpath(path))) === path;
+
+export interface PlainFile {
+  readonly handle: FileHandle;
+  readonly stats: Stats;
+}
+
+/** Undefined unless it is a regular file. The caller has checked its directory, and closes it. */
+export async function openPlain(path: string): Promise<PlainFile | undefined> {
+  if ((await ifPresent(lstat(path)))?.isFile() !== true) return undefined;
+  const handle = await ifPresent(open(path, constants.O_RDONLY | constants.O_NOFOLLOW));
+  try {
+    return handle && { handle, stats: await handle.stat() };
+  } catch (error) {
+    await handle?.close();
+    throw error;
+  }
+}
+
+/** Undefined unless it is a small regular file. */
+export async function readSmall(path: string): Promise<string | undefined> {
+  const stats = await ifPresent(lstat(path));
+  if (stats?.isFile() !== true || stats.size > SMALL_BYTES_MAX) return undefined;
+  const handle = await ifPresent(open(path, constants.O_RDONLY | constants.O_NOFOLLOW));
+  try {
+    return await handle?.readFile('utf8');
+  } finally {
+    await handle?.close();
+  }
+}
+
+export async function* piecesOf(handle: FileHandle, start: number, bytes: number, signal: AbortSignal): AsyncGenerator<Buffer> {
+  for (let done = 0; done < bytes; ) {
+    signal.throwIfAborted();
+    const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytes - done));
+    const { bytesRead } = await handle.read(buffer, 0, buffer.length, start + done);
+    if (bytesRead === 0) throw new Fault('internal', 'The file of an object was truncated while it was read');
+    done += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+/** A sync occupies one of Node's few threads for files. Uploads get two, so that the rest of the daemon keeps the others. */
+const SYNC_LANES = 2;
+const syncs = new KeyedTurns();
+let syncCount = 0;
+
+export const syncFile = (handle: FileHandle): Promise<void> => syncs.run(String(syncCount++ % SYNC_LANES), () => handle.sync());
+
+/** Does nothing if the directory has been removed. */
+export async function syncDirectory(path: string): Promise<void> {
+  const handle = await ifPresent(open(path, 'r'));
+  if (handle === undefined) return;
+  try {
+    await syncFile(handle);
+  } finally {
+    await handle.close();
+  }
+}

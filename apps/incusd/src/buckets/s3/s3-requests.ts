@@ -1,0 +1,111 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { type BucketGrant, grantsOf } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { Log } from '../../log.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { OpenBuckets } from '../core/open-buckets.js';
+import { payloadOf } from '../protocol/payload.js';
+import { S3Error } from '../protocol/s3-error.js';
+import { parseRequest, type S3Request } from '../protocol/s3-request.js';
+import { claimOf, type Proof, withoutSignature } from '../protocol/signature.js';
+import { ownerOf, sendError, sendResult } from './exchange.js';
+import { operationOf } from './operations.js';
+
+type Verified = BucketGrant & { readonly proof: Proof };
+
+/** Incus does not record when a bucket was created. */
+const UNKNOWN_DATE = new Date(0).toISOString();
+
+/**
+ * Authenticates S3 requests and runs them. It reads this member's replica, so buckets work while the cluster has no quorum. That is
+ * safe, because only the member of a bucket changes its keys.
+ */
+@Injectable()
+export class S3Requests {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(OpenBuckets) private readonly buckets: OpenBuckets,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Never rejects. @param awaitsContinue The client sends the body only after `100 Continue`. */
+  async serve(message: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): Promise<void> {
+    const body = message.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
+    const invited = (): AsyncIterator<Buffer> => {
+      if (awaitsContinue) response.writeContinue();
+      return body;
+    };
+    try {
+      await this.answer(message, response, { [Symbol.asyncIterator]: invited });
+    } catch (error) {
+      if (!message.socket.destroyed && !response.writableEnded) sendError(response, this.explained(error));
+    }
+    // Many clients read the reply only after they have sent the whole body.
+    await body.return?.();
+    message.resume();
+  }
+
+  private async answer(message: IncomingMessage, response: ServerResponse, body: AsyncIterable<Buffer>): Promise<void> {
+    const signed = parseRequest(message.method ?? '', message.url ?? '', message.rawHeaders);
+    const grants = this.authenticate(signed);
+    const [{ bucketId, role, proof }] = grants;
+    if (signed.bucket === '') return listBuckets(signed, grants, response);
+    const request = withoutSignature(signed);
+    const operation = operationOf(request);
+    if (role !== 'admin' && operation.reads !== true) throw new S3Error('AccessDenied', 'The key is read-only');
+    const bucket = this.store.readNow((view) => getBucketById(view, bucketId));
+    const gone = new AbortController();
+    const abort = (): void => gone.abort();
+    const disconnect = (): void => void message.socket.destroy();
+    // A pipelined request that waits for its turn gets no event of its own.
+    message.socket.setMaxListeners(0).once('close', abort);
+    const run = this.buckets.use(bucket, gone.signal, async (store, signal) => {
+      signal.addEventListener('abort', disconnect);
+      await operation.run({
+        request,
+        response,
+        store,
+        signal,
+        payload: (headers = request.headers) => payloadOf({ headers }, proof, body),
+      });
+    });
+    await run.finally(() => message.socket.off('close', abort));
+  }
+
+  /** The answer does not reveal whether a bucket of a different tenant exists. @throws S3Error */
+  private authenticate(request: S3Request): [Verified, ...Verified[]] {
+    const claim = claimOf(request, Date.now());
+    const candidates = this.store.readNow((view) => grantsOf(view, this.thisMember.id, claim.accessKey, request.bucket || undefined));
+    if (candidates.length === 0)
+      throw request.bucket === ''
+        ? new S3Error('InvalidAccessKeyId', 'No bucket on this server has the access key')
+        : new S3Error('AccessDenied', 'The bucket does not exist on this server, or does not have the access key');
+    const [first, ...rest] = candidates.flatMap((grant) => {
+      const proof = grant.secretKey === '' ? undefined : claim.verify(grant.secretKey);
+      return proof === undefined ? [] : [{ ...grant, proof }];
+    });
+    if (first === undefined) throw new S3Error('SignatureDoesNotMatch', 'The signature does not match. Check the secret key');
+    return [first, ...rest];
+  }
+
+  private explained(error: unknown): S3Error {
+    if (error instanceof S3Error) return error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EDQUOT') return new S3Error('QuotaExceeded', 'The bucket has reached its size');
+    if (code === 'ENOSPC') return new S3Error('InsufficientStorage', 'The volume of the bucket or its storage pool is full');
+    if (error instanceof Fault && error.kind === 'unavailable') return new S3Error('ServiceUnavailable', error.message);
+    this.log.error({ err: error }, 'could not serve an S3 request');
+    return new S3Error('InternalError', "The request failed. The server's log has the details");
+  }
+}
+
+function listBuckets({ method, path }: S3Request, grants: readonly BucketGrant[], response: ServerResponse): void {
+  if (method !== 'GET' || path !== '/') throw new S3Error('MethodNotAllowed', 'The URL must begin with the name of a bucket');
+  const Bucket = [...new Set(grants.map(({ bucket }) => bucket))].map((Name) => ({ Name, CreationDate: UNKNOWN_DATE }));
+  sendResult(response, 'ListAllMyBucketsResult', { Owner: ownerOf('incus'), Buckets: { Bucket } });
+}

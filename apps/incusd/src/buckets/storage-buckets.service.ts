@@ -1,0 +1,111 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Undo } from '@incus/base/undo.js';
+import type {
+  StorageBucket,
+  StorageBucketFull,
+  StorageBucketKey,
+  StorageBucketPut,
+  StorageBucketsPost,
+} from '@incus/api/storage/storage-bucket.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
+import { admitBucket } from '@incus/db/repositories/admission/admission.js';
+import { bucketBackups } from '@incus/db/repositories/backups.repository.js';
+import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { type BucketRecord, deleteBucket, listBuckets, updateBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../access/caller.js';
+import { listed } from '../access/rights.js';
+import { PoolMounts } from '../storage/pool-mounts.js';
+import { StoreOf } from '../store.port.js';
+import { BucketChanges } from './core/bucket-changes.js';
+import { adminKey } from './core/bucket-checks.js';
+import { BucketCreation } from './core/bucket-creation.js';
+import { bucketEvent, bucketRef, type NamedBucket, projectOfBuckets, requestedBucket } from './core/bucket-names.js';
+import { renderBucket, renderBucketBackup, visibleKey } from './core/bucket-render.js';
+import { LocalBuckets } from './core/local-buckets.js';
+import { S3Listener } from './s3/s3-listener.js';
+
+@Injectable()
+export class StorageBucketsService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(BucketCreation) private readonly creation: BucketCreation,
+    @Inject(BucketChanges) private readonly changes: BucketChanges,
+    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+    @Inject(S3Listener) private readonly listener: S3Listener,
+  ) {}
+
+  /** The buckets of all members. @param isFull With keys and backups. */
+  async list(caller: Caller, pool: string, isFull: boolean): Promise<StorageBucket[]> {
+    return this.store.read((view) => {
+      const project = projectOfBuckets(view, caller.allProjects ? { project: 'default' } : caller, pool);
+      const isShown = listed(view, caller, 'storage.buckets');
+      return listBuckets(view, { pool, project: caller.allProjects ? undefined : project })
+        .filter((bucket) => isShown(bucket.project, `${pool}/${bucket.name}`))
+        .map((bucket) => this.render(caller, view, bucket, isFull));
+    });
+  }
+
+  async get(caller: Caller, named: NamedBucket, isFull: boolean): Promise<StorageBucket> {
+    return this.store.read((view) => this.render(caller, view, this.find(view, caller, named), isFull));
+  }
+
+  /** @returns Its first key. */
+  async create(caller: Caller, pool: string, post: StorageBucketsPost): Promise<StorageBucketKey> {
+    const key = adminKey();
+    await this.creation.create(caller, await this.creation.plan(caller, pool, post), { keys: [key] }, caller.signal);
+    return key;
+  }
+
+  /** @param change Computes the new content from the current one, and may refuse (ETag). */
+  async update(caller: Caller, named: NamedBucket, change: (current: StorageBucket) => StorageBucketPut): Promise<void> {
+    const checked = (view: View): { readonly bucket: BucketRecord; readonly put: StorageBucketPut } => {
+      const bucket = this.find(view, caller, named);
+      const put = change(renderBucket(bucket, ''));
+      const { driver } = this.mounts.usable(bucket.pool);
+      requireShortLists([put.config], [bucket.config]);
+      validateChanges(put.config, bucket.config, (config) => driver.volumes.validate('bucket', config, bucket.name));
+      admitBucket(view, { ...bucket, config: put.config }, bucket);
+      return { bucket, put };
+    };
+    await this.changes.inTurn(await this.store.read((view) => this.find(view, caller, named)), async () => {
+      const { bucket, put } = await this.store.read(checked);
+      await Undo.run(async (undo) => {
+        await this.local.update(bucket, put.config, undo);
+        await this.store.transaction(async (tx) => {
+          updateBucket(tx, this.find(tx, caller, named), put);
+          tx.emit(bucketEvent(caller, 'updated', bucket));
+        });
+      });
+    });
+  }
+
+  /** Deletes the bucket with its objects, keys and backups. */
+  async remove(caller: Caller, named: NamedBucket): Promise<void> {
+    const bucket = await this.store.read((view) => this.find(view, caller, named));
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    await this.changes.inTurn(bucket, async () => {
+      await driver.volumes.checkForeignObjects(spec, bucketRef(bucket), { action: 'delete', storedSnapshots: new Set() });
+      await this.changes.removal(bucket, () =>
+        this.store.transaction(async (tx) => {
+          deleteBucket(tx, this.find(tx, caller, named).id);
+          tx.emit(bucketEvent(caller, 'deleted', bucket));
+        }),
+      );
+    });
+  }
+
+  private find(view: View, caller: Caller, named: NamedBucket): BucketRecord {
+    return requestedBucket(view, this.mounts.memberId(view), caller, named);
+  }
+
+  /** Only the member of a bucket knows its URL. */
+  private render(caller: Caller, view: View, bucket: BucketRecord, isFull: boolean): StorageBucket | StorageBucketFull {
+    const shown = renderBucket(bucket, bucket.nodeId === this.mounts.memberId(view) ? this.listener.urlOf(bucket.name) : '');
+    if (!isFull) return shown;
+    const keys = listBucketKeys(view, bucket.id).map((key) => visibleKey(caller, bucket, key));
+    return { ...shown, backups: bucketBackups.list(view, bucket.id).map(renderBucketBackup), keys };
+  }
+}

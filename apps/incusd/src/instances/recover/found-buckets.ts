@@ -1,0 +1,46 @@
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { insertBucketKey } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { findBucket, insertBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
+import type { Tx, View } from '@incus/db/store/store.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { Caller } from '../../access/caller.js';
+import { bucketNameError } from '../../buckets/core/bucket-checks.js';
+import { bucketEvent } from '../../buckets/core/bucket-names.js';
+import { hasBucketTables } from '@incus/db/repositories/storage-bucket-rows.js';
+
+export interface FoundBucket {
+  readonly kind: 'bucket';
+  readonly project: string;
+  readonly name: string;
+}
+
+/** Undefined for a bucket that the database knows. @throws Fault `invalid` */
+export function unknownBucket(
+  view: View,
+  nodeId: number,
+  pool: string,
+  { project, name }: Omit<FoundBucket, 'kind'>,
+): FoundBucket | undefined {
+  if (findBucket(view, nodeId, { pool, project, name }) !== undefined) return undefined;
+  const problem = hasBucketTables(view) ? bucketNameError(name) : 'Run "incus cluster upgrade --finalize" first';
+  if (problem !== undefined) throw invalid(`Bucket ${quote(name)} in project ${quote(project)}: ${problem}`);
+  return { kind: 'bucket', project, name };
+}
+
+/** Its configuration and its keys were lost with the database. @param key Its new first key. */
+export function insertFoundBucket(
+  tx: Tx,
+  caller: Caller,
+  { spec, nodeId }: { readonly spec: PoolSpec; readonly nodeId: number },
+  { project, name }: FoundBucket,
+  key: StorageBucketKey,
+): void {
+  if (effectiveProject(tx, project, 'storage.buckets') !== project) throw invalid('The project needs features.storage.buckets=true');
+  const bucket = { pool: spec.name, project, name, nodeId, description: '', config: withPoolPresets(spec.config, 'bucket', {}) };
+  insertBucketKey(tx, insertBucket(tx, bucket), key);
+  tx.emit(bucketEvent(caller, 'created', bucket));
+}
