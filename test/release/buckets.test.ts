@@ -167,7 +167,11 @@ describe.each(whyNoBtrfs() === undefined ? ['dir', 'btrfs'] : ['dir'])('on %s', 
       const put = async (key: string): Promise<string> => (await s3.ask('PUT', `/sized/${key}`, content)).code;
       expect([await put('one'), await put('two')]).toEqual(['', 'QuotaExceeded']);
       await s3.ask('DELETE', '/sized/one');
-      expect(await put('two')).toBe('');
+      // The volume holds the object twice while it is joined, and while it is replaced.
+      const [id = ''] = (await s3.ask('POST', '/sized/two?uploads')).all('UploadId');
+      const { etag } = (await s3.ask('PUT', `/sized/two?partNumber=1&uploadId=${id}`, content)).headers;
+      const parts = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`;
+      expect([(await s3.ask('POST', `/sized/two?uploadId=${id}`, parts)).code, await put('two')]).toEqual(['', '']);
       incus('storage', 'bucket', 'set', pool, 'sized', 'size=20MiB');
       expect(await put('three')).toBe('');
 

@@ -30,6 +30,9 @@ import { markPending, sourceMembers, writeMembers } from '@incus/db/takeover/mem
 import { markRunning, ranBefore } from '@incus/db/takeover/running-instances.js';
 import { close, type Interrupts, nodeOf, type SourceDatabases, type TakeoverSite } from './site.js';
 import { WayBack } from './way-back.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { readDatabaseFile } from '@incus/db/transfer/lost-servers.js';
+import { refuseMinioBuckets } from './checks/minio-buckets.js';
 
 /** A cluster on all of whose members the command runs. */
 interface Gathered {
@@ -206,6 +209,8 @@ export class SwitchOver {
     journal.change({ nodeId });
     const pools = await openPools(file, this.site.paths, this.site.drivers.storage, nodeId);
     try {
+      const buckets = readDatabaseFile(file, (view) => listBuckets(view, { nodeId }));
+      await refuseMinioBuckets(buckets, pools.usable);
       const trees = shiftedTrees(global, nodeId, this.site.paths.storagePools);
       if (trees.length > 0) {
         step('Giving files the owners that their instances see');

@@ -1,12 +1,20 @@
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { EventEmitter, once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { Agent, request as httpsRequest } from 'node:https';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { StorageBucketFull, StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 import { type Answer, DaemonSlice, freePort } from '../../../../test/fixtures/daemon-slice.js';
 import { archive } from '../../../../test/fixtures/images/hand-made-tar.js';
 import { S3Client } from '../../../../test/fixtures/s3-client.js';
+import { until } from '../../../../test/fixtures/until.js';
+import { lossNotices } from '../backup-repositories/server/lost-content.js';
+import { Log } from '../log.js';
+import { OpenBuckets, type Purpose } from './core/open-buckets.js';
+import { hostOf } from './s3/s3-listener.js';
 
 const BUCKETS = '/1.0/storage-pools/pool/buckets';
 let slice: DaemonSlice;
@@ -93,6 +101,19 @@ describe('the API', () => {
     const everywhere = `${BUCKETS}?recursion=1&all-projects=true`;
     const lists = [await slice.ok('GET', everywhere), (await slice.askTls(client, 'GET', everywhere)).metadata];
     expect(lists.map((list) => JSON.stringify(list).includes('unseen'))).toEqual([true, false]);
+  });
+
+  test("gives a bucket the pool's volume.size, which also lets it be recovered under a disk limit", async () => {
+    await slice.ok('POST', '/1.0/projects', { name: 'limited', config: { 'limits.disk': '1GiB' } });
+    await create('counted', { size: '1MiB' }, '?project=limited');
+    await slice.ok('POST', '/internal/sql', { database: 'global', query: "DELETE FROM storage_buckets WHERE name = 'counted'" });
+    const recover = (): Promise<string> => errorOf('POST', '/internal/recover/import', { pools: [{ name: 'pool' }] });
+    expect(await recover()).toContain('Set "volume.size" on the pool');
+    await slice.ok('PATCH', '/1.0/storage-pools/pool', { config: { 'volume.size': '2MiB' } });
+    expect(await recover()).toBe('');
+    await create('preset', {}, '?project=limited');
+    await slice.ok('PATCH', '/1.0/storage-pools/pool', { config: { 'volume.size': '' } });
+    expect(await slice.ok('GET', `${BUCKETS}?recursion=1&project=limited`)).toMatchObject([1, 2].map(() => ({ config: { size: '2MiB' } })));
   });
 
   test('recovers a bucket whose row is lost, with a new key', async () => {
@@ -199,6 +220,79 @@ describe('the S3 listener', () => {
     expect(await put('k', 'x'.repeat(1 << 20))).toBe('');
   });
 
+  test('joins parts only if the size and the checksum of the object match', async () => {
+    const s3 = await create('sums');
+    const complete = async (headers: Record<string, string>): Promise<string> => {
+      const [id] = (await s3.ask('POST', '/sums/k?uploads')).all('UploadId');
+      let parts = '';
+      for (const [number, text] of Object.entries({ 1: '1234', 2: '56789' })) {
+        const { etag } = (await s3.ask('PUT', `/sums/k?partNumber=${number}&uploadId=${id}`, text)).headers;
+        parts += `<Part><PartNumber>${number}</PartNumber><ETag>${etag}</ETag></Part>`;
+      }
+      return (await s3.ask('POST', `/sums/k?uploadId=${id}`, `<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`, headers)).code;
+    };
+    expect(await complete({ 'x-amz-mp-object-size': '8' })).toBe('InvalidRequest');
+    expect(await complete({ 'x-amz-checksum-crc32': 'AAAAAA==' })).toBe('BadDigest');
+    expect(await complete({ 'x-amz-checksum-crc32': 'rBMwBw==', 'x-amz-checksum-type': 'FULL_OBJECT' })).toBe('BadDigest');
+    expect((await s3.ask('HEAD', '/sums/k')).status).toBe(404);
+    expect(await complete({ 'x-amz-checksum-crc32': 'y/Q5Jg==', 'x-amz-mp-object-size': '9' })).toBe('');
+    expect(await complete({ 'x-amz-checksum-crc32': 'rBMwBw==-2' })).toBe('');
+  });
+
+  test('keeps room for writes and exports while every read is taken', async () => {
+    await create('busy');
+    const bucket = slice.store.readNow((view) => listBuckets(view, { name: 'busy' }))[0]!;
+    const gate = new EventEmitter();
+    const opened = once(gate, 'open');
+    const hold = (purpose: Purpose): Promise<void> =>
+      slice.get(OpenBuckets).use(bucket, purpose, new AbortController().signal, async () => void (await opened));
+    const held = Array.from({ length: 96 }, () => hold('read'));
+    await expect(hold('read')).rejects.toThrow('96 reads');
+    held.push(...Array.from({ length: 32 }, () => hold('write')));
+    await expect(hold('write')).rejects.toThrow('128 requests');
+    held.push(hold('export'));
+    gate.emit('open');
+    await Promise.all(held);
+    await hold('read');
+  });
+
+  test('disconnects a client that keeps sending after it has failed to authenticate', async () => {
+    const agent = new Agent({ keepAlive: true, rejectUnauthorized: false });
+    const sent = httpsRequest({ host: '127.0.0.1', port, method: 'PUT', path: '/objects/k', agent });
+    const writer = setInterval(() => sent.write('x'), 100);
+    const closed = new Promise((resolve) => sent.on('error', resolve).on('close', resolve));
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    await closed;
+    clearInterval(writer);
+    expect(response.statusCode).toBe(403);
+  }, 15_000);
+
+  test('counts connections by IPv4 address and by IPv6 /64', () => {
+    const addresses = ['2001:db8::1', '2001:db8::5:0:0:2', '2001:db8:0:1::1', '::ffff:192.0.2.1', '192.0.2.1', '::ffff:192.0.2.2'];
+    const hosts = addresses.map(hostOf);
+    expect(hosts.map((host) => hosts.indexOf(host))).toEqual([0, 0, 2, 3, 3, 5]);
+  });
+
+  test('logs a failure of the disk during a download, but not a client that disconnects', async () => {
+    const s3 = await create('failing');
+    await s3.ask('PUT', '/failing/k', Buffer.alloc(32 << 20));
+    const logged = jest.spyOn(slice.get<Log>(Log.token as never), 'error');
+    for (const isDiskError of [false, true]) {
+      const { sent, answer } = s3.begin('GET', '/failing/k', {});
+      const outcome = answer.catch(() => 'broken');
+      await once(sent.end(), 'response');
+      if (isDiskError) truncateSync(join(volumeOf('failing'), 'data/k'));
+      else sent.destroy();
+      expect(await outcome).toBe('broken');
+      await s3.ask('HEAD', '/failing');
+    }
+    await until(() => logged.mock.calls.length > 0, 5000, 'the log line');
+    expect(logged.mock.calls).toEqual([
+      [{ err: expect.objectContaining({ message: expect.stringContaining('truncated') }) }, expect.anything()],
+    ]);
+    logged.mockRestore();
+  });
+
   test('ends a stalled upload when its bucket is deleted', async () => {
     const { sent, answer } = (await create('stalled')).begin('PUT', '/stalled/k', { 'content-length': '10', expect: '100-continue' });
     const outcome = answer.catch(() => 'disconnected');
@@ -227,10 +321,36 @@ describe('a backup', () => {
     expect(existsSync(file)).toBe(false);
   });
 
+  test('is imported with keys that only Incus creates, and with a size that holds its objects if the project allows it', async () => {
+    const index = { name: 'backup/index.yaml', data: 'name: grown\nconfig: {bucket: {config: {size: 8KiB}}}\n' };
+    const keys = ['a', 'a.meta/b', 'c.meta/d'];
+    const backup = archive(index, ...keys.map((key) => ({ name: `backup/bucket/${key}`, data: key })));
+    await slice.ok('POST', '/1.0/projects', { name: 'small', config: { 'limits.disk': '16KiB' } });
+    const limited = await slice.ask('POST', `${BUCKETS}?project=small`, backup, { 'content-type': 'application/octet-stream' });
+    expect(await slice.outcome(limited)).toContain('limits.disk');
+    expect(await slice.outcome(await upload(backup, ''))).toBe('');
+    expect(await slice.ok('GET', `${BUCKETS}/grown`)).toMatchObject({ config: { size: '1MiB' } });
+    const s3 = new S3Client(port, await slice.ok('POST', `${BUCKETS}/grown/keys`, { name: 'k', role: 'admin' }));
+    for (const key of keys) expect(String((await s3.ask('GET', `/grown/${key}`)).body)).toBe(key);
+  });
+
+  test('is not made of an object that no import would accept', async () => {
+    await create('odd');
+    writeFileSync(join(volumeOf('odd'), 'data/k'), '');
+    const meta = { etag: 'e', size: 0, last_modified: '2026-01-02T03:04:05Z', user_meta: { a: 'x'.repeat(4000) } };
+    writeFileSync(join(volumeOf('odd'), 'data/k.meta'), JSON.stringify(meta));
+    expect(await slice.outcome(await slice.ask('POST', `${BUCKETS}/odd/backups`, {}))).toContain('"k" cannot be exported');
+  });
+
+  test('of the server names the buckets that it does not hold', async () => {
+    await create('unsaved');
+    const notices = slice.store.readNow((view) => lossNotices(view, [], {} as never));
+    expect(notices).toEqual(expect.arrayContaining(['Storage buckets are not backed up. These are lost:', '  default/pool/unsaved']));
+  });
+
   test.each([
     [{ name: 'backup/bucket/../../escaped', data: 'x' }, '".."'],
     [{ name: 'backup/bucket/link', type: '2', link: 'elsewhere' }, 'not a plain file'],
-    [{ name: 'backup/bucket/large', data: 'x'.repeat(70_000) }, 'exceed'],
   ])('with the entry %#, which is not allowed, leaves no bucket', async (entry, reason) => {
     const index = { name: 'backup/index.yaml', data: 'name: bad\nconfig: {bucket: {config: {size: 64KiB}}}\n' };
     expect(await slice.outcome(await upload(archive(index, entry), ''))).toContain(reason);

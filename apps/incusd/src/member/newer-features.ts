@@ -109,7 +109,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('oidc.accept_id_tokens'), 19],
   [keysBelow('placement.'), 22],
   [key('core.shutdown_action'), 22],
-  [key('core.storage_buckets_address'), 22],
+  [key('core.storage_buckets_address'), 23],
   [keysBelow('oci.'), 22],
   [key('volatile.container.oci'), 22],
   [key('volatile.oci.image_config'), 22],
@@ -184,7 +184,7 @@ export const NEWER_FEATURES = {
   // Release 0.1.0 drops `config.json` when it unpacks an image, and misreads the protocol of its source.
   ociImages: 22,
   witness: 19,
-  storageBuckets: 22,
+  storageBuckets: 23,
   // Release 0.1.0 has `io.bus` for other NICs, so only a lookup of the network tells that it is new.
   ovnNicBus: 22,
   // Release 0.1.0 refuses to copy the volume of a different member, which clients migrate while the extension is not announced.

@@ -1,4 +1,4 @@
-import { existsSync, realpathSync } from 'node:fs';
+import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { arriving } from '@incus/api/devices/device-config.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -28,9 +28,7 @@ import { machineFindings } from './vm-findings.js';
 import type { SourceServer } from '../host/source-server.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
-import { minioObstacle } from '@incus/db/takeover/conversion/buckets.js';
-import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
-import { MINIO } from '@incus/incusd-app/buckets/objects/object-names.js';
+import { bucketFindings } from './minio-buckets.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
 const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm']);
@@ -80,11 +78,9 @@ async function poolFindings(view: View, server: SourceServer, paths: Paths, { st
     const path = pool.driver === 'dir' && !isInside && source !== '' ? source : from;
     found.push(...(await idmapFindings(view, { ...pool, path }, driver.version, nodeId, paths.sidecar)));
     found.push(...volumeFindings(view, pool, driver, nodeId));
-    // Incus 7.0 converts an older bucket only when a client uses it.
-    for (const bucket of Number.parseInt(server.version, 10) < 7 || server.kind === 'lxd'
-      ? []
-      : listBuckets(view, { pool: pool.name, nodeId }))
-      if (existsSync(join(driver.volumes.path({ ...pool, path }, bucketRef(bucket)), MINIO))) found.push(minioObstacle(bucket.name));
+    // The conversion of the database has refused all buckets of other sources.
+    const isOlder = server.kind === 'lxd' || Number.parseInt(server.version, 10) < 7;
+    if (!isOlder) found.push(...bucketFindings({ driver, spec: { ...pool, path } }, listBuckets(view, { pool: pool.name, nodeId })));
   }
   return found;
 }

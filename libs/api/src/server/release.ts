@@ -2,7 +2,7 @@
 export const RELEASE = '0.2.0';
 
 /** Every release has at least one schema step, so the schema version that a member declares names its release. */
-const RELEASES: Readonly<Record<number, string>> = { 18: '0.1.0', 19: RELEASE, 20: RELEASE, 21: RELEASE, 22: RELEASE };
+const RELEASES: Readonly<Record<number, string>> = { 18: '0.1.0', 19: RELEASE, 20: RELEASE, 21: RELEASE, 22: RELEASE, 23: RELEASE };
 
 /** With the value `manual`, a schema step waits for `incus cluster upgrade --finalize`. Release 0.1.0 accepts only the second key. */
 export const FINALIZE_KEYS = ['cluster.upgrade_finalize', 'user.cluster.upgrade_finalize'] as const;

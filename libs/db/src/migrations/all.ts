@@ -20,6 +20,7 @@ import { migration as release02 } from './0019-release-0.2.js';
 import { migration as authLogins } from './0020-auth-logins.js';
 import { migration as backupsAndReplicas } from './0021-backups-and-replicas.js';
 import { migration as incus7Keys } from './0022-incus-7-keys.js';
+import { migration as sharedStorageAndBuckets } from './0023-shared-storage-and-buckets.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -45,6 +46,7 @@ export const migrations: readonly Migration[] = [
   authLogins,
   backupsAndReplicas,
   incus7Keys,
+  sharedStorageAndBuckets,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */

@@ -18,7 +18,7 @@ export interface BucketRecord extends BucketName {
   readonly config: ConfigMap;
 }
 
-/** They are missing until the upgrade to schema 22 is finalized. */
+/** They are missing until the upgrade to schema 23 is finalized. */
 export const hasBucketTables = (view: Pick<View, 'all'>): boolean =>
   view.all("SELECT 1 FROM sqlite_schema WHERE name = 'storage_buckets'").length > 0;
 

@@ -16,6 +16,8 @@ const CLUSTER = `
   CREATE TABLE storage_volumes_snapshots (storage_volume_id, name);
   INSERT INTO storage_volumes_snapshots VALUES (3, 'old');
   CREATE TABLE instances_snapshots (instance_id, name);
+  CREATE TABLE storage_buckets (name, project_id, storage_pool_id, node_id);
+  INSERT INTO storage_buckets VALUES ('photos', 1, 1, 1);
   CREATE TABLE images (fingerprint, cached);`;
 
 function lossesAfter(changes: string): string {
@@ -34,6 +36,7 @@ test.each([
   ['DELETE FROM storage_volumes WHERE id = 4', 'volume slow/default/logs (was in pool "slow" of member "one" and pool'],
   ["INSERT INTO storage_volumes_snapshots VALUES (2, 'new')", 'unknown to the source: snapshot of volume slow/default/data/new'],
   ["INSERT INTO storage_volumes_snapshots VALUES (4, 'old')", 'snapshot of volume slow/default/logs/old (was in'],
+  ['UPDATE storage_buckets SET node_id = 2', 'bucket slow/default/photos (was in pool "slow" of member "one", is in'],
   ['DELETE FROM storage_volumes_snapshots', 'since the takeover: snapshot of volume slow/default/logs/old'],
 ])('the way back notices: %s', (changes, loss) => {
   expect(lossesAfter(changes)).toContain(loss);

@@ -23,8 +23,8 @@ const CONTENT = [
   "SELECT 'storage pool ' || name AS name FROM storage_pools",
 ];
 
-const BUCKETS = `SELECT 'bucket ' || sp.name || '/' || p.name || '/' || b.name AS name FROM storage_buckets b
-  JOIN projects p ON p.id = b.project_id JOIN storage_pools sp ON sp.id = b.storage_pool_id`;
+const BUCKETS = `SELECT 'bucket ' || sp.name || '/' || p.name || '/' || b.name AS name, sp.name AS pool, b.node_id AS nodeId
+  FROM storage_buckets b JOIN projects p ON p.id = b.project_id JOIN storage_pools sp ON sp.id = b.storage_pool_id`;
 
 /** Members may have custom volumes of the same name, each with its own snapshots. */
 const PLACES = `SELECT ${INSTANCE} AS name, sp.name AS pool, i.node_id AS nodeId FROM ${VOLUMES}
@@ -33,7 +33,7 @@ const PLACES = `SELECT ${INSTANCE} AS name, sp.name AS pool, i.node_id AS nodeId
   UNION SELECT 'snapshot of ' || ${VOLUME} || '/' || s.name, sp.name, v.node_id FROM ${VOLUMES}
     JOIN storage_volumes_snapshots s ON s.storage_volume_id = v.id WHERE v.type = 2`;
 
-/** Where the files of an instance, a custom volume or its snapshot are. */
+/** Where the files of an instance, a bucket, a custom volume or its snapshot are. */
 export interface Place {
   /** As in {@link contentOf}. */
   readonly name: string;
@@ -48,7 +48,7 @@ export const contentOf = (database: Readable): string[] =>
     database.all<{ name: string }>(sql).map(({ name }) => name),
   );
 
-export const placesOf = (database: Readable): Place[] => database.all(PLACES);
+export const placesOf = (database: Readable): Place[] => database.all(hasBucketTables(database) ? `${PLACES} UNION ${BUCKETS}` : PLACES);
 
 /** The source's objects at the takeover. */
 interface Inventory {

@@ -9,6 +9,7 @@ import { listImages } from '@incus/db/repositories/images.repository.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 import { listStoragePools, memberPoolKeys, storagePoolNames } from '@incus/db/repositories/storage-pools.repository.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import { isWitness } from '@incus/db/repositories/witnesses.js';
@@ -91,6 +92,9 @@ export function lossNotices(view: View, nodes: readonly NodeRecord[], manifest: 
   const images = listImages(view, { project: undefined })
     .filter(({ cached, aliases }) => !cached || aliases.length > 0)
     .map(({ project, fingerprint, aliases }) => [`${project}/${fingerprint.slice(0, 12)}`, ...aliases.map(({ name }) => name)].join(' '));
+  const buckets = listBuckets(view, {})
+    .filter(({ nodeId }) => nodeId !== null)
+    .map(({ pool, project, name, location }) => `${project}/${pool}/${name}${nodes.length > 1 ? ` on ${location}` : ''}`);
   const settings = nodes.flatMap(({ id, name }) => {
     const readAt = manifest.members.find((member) => member.id === id)?.readAt;
     if (readAt === manifest.createdAt) return [];
@@ -99,6 +103,7 @@ export function lossNotices(view: View, nodes: readonly NodeRecord[], manifest: 
   });
   return [
     ...section('Images are not backed up. These are lost:', images),
+    ...section('Storage buckets are not backed up. These are lost:', buckets),
     ...section(
       'Snapshots and exported tarballs are not backed up. Those of these instances and volumes are lost:',
       ownersOfSnapshots(view),

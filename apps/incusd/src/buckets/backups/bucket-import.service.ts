@@ -1,6 +1,8 @@
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { readBucketBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
+import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
@@ -9,8 +11,17 @@ import { knownConfig } from '../../volumes/known-config.js';
 import { completedKey } from '../core/bucket-checks.js';
 import { BucketCreation } from '../core/bucket-creation.js';
 import type { NamedBucket } from '../core/bucket-names.js';
+import { chargeOfObjects } from '../objects/bucket-space.js';
 import { archivedObjects } from './bucket-archive.js';
 import { bucketOperation } from './bucket-backups.service.js';
+
+/** Raises `size` if the objects exceed it: it may have been lowered, and Incus counts differently. The project's limits still apply. */
+async function withRoomFor(file: string, config: ConfigMap, signal: AbortSignal): Promise<ConfigMap> {
+  const size = sizeOf(config);
+  if (size === undefined) return config;
+  const needed = await chargeOfObjects(archivedObjects(file, signal));
+  return needed <= size ? config : { ...config, size: `${Math.ceil(needed / 1024 ** 2)}MiB` };
+}
 
 /** Creates buckets from uploaded backups, with the keys that they had. */
 @Injectable()
@@ -34,7 +45,10 @@ export class BucketImportService {
         description: 'Restoring bucket backup',
         failure: 'Create bucket from backup',
         cancellable: true,
-        run: (signal) => this.creation.create(caller, bucket, { keys, objects: archivedObjects(file, signal) }, signal),
+        run: async (signal) => {
+          const fitting = { ...bucket, config: await withRoomFor(file, bucket.config, signal) };
+          await this.creation.create(caller, fitting, { keys, objects: archivedObjects(file, signal) }, signal);
+        },
       };
     });
   }

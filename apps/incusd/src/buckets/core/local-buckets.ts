@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid } from '@incus/base/fault.js';
+import { conflict, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -10,8 +10,8 @@ import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { walkKeys } from '../objects/key-walk.js';
-import { attributesOf } from '../objects/object-meta.js';
-import { requireNewKey } from '../objects/object-names.js';
+import { type Attributes, checkedAttributes, type ObjectMeta } from '../objects/object-meta.js';
+import { requireKey } from '../objects/object-names.js';
 import { ObjectStore } from '../objects/object-store.js';
 import { bytesOf, textOf } from '../protocol/s3-request.js';
 import { bucketRef } from './bucket-names.js';
@@ -19,6 +19,17 @@ import type { BucketSpec, BucketStorage, CarriedObject } from './bucket-storage.
 import { OpenBuckets } from './open-buckets.js';
 
 const SYNC_MS_MAX = 3600_000;
+const MIB = 1024 ** 2;
+
+/**
+ * The daemon enforces `size` itself. The volume also holds a second copy of an object that is being joined or replaced, and the file
+ * system's own data.
+ */
+export function volumeOfBucket(bucket: BucketSpec): VolumeSpec {
+  const bytes = sizeOf(bucket.config);
+  const size: ConfigMap = bytes === undefined ? {} : { size: `${Math.ceil((2.1 * bytes) / MIB) + 16}MiB` };
+  return { ...bucketRef(bucket), config: { ...bucket.config, ...size } };
+}
 
 /** Buckets that are volumes in the pools of this member. */
 @Injectable()
@@ -38,13 +49,13 @@ export class LocalBuckets implements BucketStorage {
     const { driver, spec } = this.mounts.usable(bucket.pool);
     // The rows of a former bucket of this name may have gone with the membership in a cluster.
     await this.open.whileClosed(bucket, () =>
-      driver.volumes.create(spec, { ...bucketRef(bucket), config: bucket.config }, signal, async (directory) => {
+      driver.volumes.create(spec, volumeOfBucket(bucket), signal, async (directory) => {
         const store = await ObjectStore.open(directory, signal, false);
         await mkdir(store.data, { mode: 0o700 });
         if (objects === undefined) return;
         store.space.limit = sizeOf(bucket.config);
         for await (const { key, content, attributes, modifiedAt } of objects) {
-          requireNewKey(key);
+          requireKey(key);
           await store.write(key, content, { attributes, modifiedAt });
         }
         await runOk(['sync', '--file-system', directory], { timeoutMs: SYNC_MS_MAX, signal });
@@ -55,7 +66,7 @@ export class LocalBuckets implements BucketStorage {
 
   async update(bucket: BucketRecord, config: ConfigMap, undo: Undo): Promise<void> {
     const { driver, spec } = this.mounts.usable(bucket.pool);
-    const [before, after] = [bucket.config, config].map((one) => ({ ...bucketRef(bucket), config: one })) as [VolumeSpec, VolumeSpec];
+    const [before, after] = [volumeOfBucket(bucket), volumeOfBucket({ ...bucket, config })];
     await driver.volumes.update(spec, after, before.config);
     undo.add('restore the configuration of the volume', () => driver.volumes.update(spec, before, after.config));
     const [from = Infinity, to = Infinity] = [sizeOf(before.config), sizeOf(after.config)];
@@ -72,7 +83,7 @@ export class LocalBuckets implements BucketStorage {
   }
 
   read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
-    return this.open.use(bucket, signal, async (store, ending) => {
+    return this.open.use(bucket, 'export', signal, async (store, ending) => {
       const objects = objectsOf(store, ending);
       try {
         await work(objects, ending);
@@ -80,6 +91,16 @@ export class LocalBuckets implements BucketStorage {
         await objects.return(undefined);
       }
     });
+  }
+}
+
+/** Incus has wider limits. A backup that no import accepts would be noticed too late. @throws Fault `invalid` */
+function importable(key: string, meta: ObjectMeta): Attributes {
+  try {
+    requireKey(key);
+    return checkedAttributes(meta);
+  } catch (error) {
+    throw invalid(`The object ${quote(key)} cannot be exported: ${messageOf(error)}. Replace it, or rename its files in the storage pool`);
   }
 }
 
@@ -93,7 +114,7 @@ async function* objectsOf(store: ObjectStore, signal: AbortSignal): AsyncGenerat
     const { meta } = object;
     try {
       const content = { bytes: meta.size, chunks: object.content(signal) };
-      yield { key, content, attributes: attributesOf(meta), modifiedAt: new Date(meta.last_modified) };
+      yield { key, content, attributes: importable(key, meta), modifiedAt: new Date(meta.last_modified) };
     } finally {
       await object.close();
     }

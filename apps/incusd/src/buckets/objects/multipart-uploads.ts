@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
+import type { JoinedChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type Attributes, attributesOf, type ObjectMeta, parseStored, type UploadInfo, UploadSchema } from './object-meta.js';
 import { UPLOADS } from './object-names.js';
@@ -17,6 +18,12 @@ export interface Upload {
 export interface NamedPart {
   readonly number: number;
   readonly etag: string;
+}
+
+/** What the client says about the joined object. */
+export interface Expected {
+  readonly bytes?: number | undefined;
+  readonly checksums?: readonly JoinedChecksum[];
 }
 
 export const PARTS_MAX = 10_000;
@@ -72,6 +79,7 @@ export class MultipartUploads {
     parts: readonly NamedPart[],
     precondition: WriteOptions['precondition'],
     signal: AbortSignal,
+    expected: Expected = {},
   ): Promise<ObjectMeta> {
     return this.store.inTurn(`upload ${upload.id}`, async () => {
       const attributes = attributesOf(await this.get(upload));
@@ -84,8 +92,11 @@ export class MultipartUploads {
         md5.update(etag, 'hex');
         bytes += meta.size;
       }
+      if ((expected.bytes ?? bytes) !== bytes)
+        throw new S3Error('InvalidRequest', `The parts have ${bytes} bytes, but x-amz-mp-object-size is ${expected.bytes}`);
+      const chunks = this.joined(upload.id, parts, expected.checksums ?? [], signal);
       const options = { attributes, etag: `${md5.digest('hex')}-${parts.length}`, precondition, isPrepaid: true };
-      const meta = await this.store.write(upload.key, { bytes, chunks: this.joined(upload.id, parts, signal) }, options);
+      const meta = await this.store.write(upload.key, { bytes, chunks }, options);
       await this.discard(upload.id);
       return meta;
     });
@@ -103,16 +114,26 @@ export class MultipartUploads {
     await this.store.removeDirectory(`${UPLOADS}/${id}`, 'upload.json');
   }
 
-  private async *joined(id: string, parts: readonly NamedPart[], signal: AbortSignal): AsyncGenerator<Buffer> {
+  private async *joined(
+    id: string,
+    parts: readonly NamedPart[],
+    checksums: readonly JoinedChecksum[],
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer> {
     for (const { number, etag } of parts) {
       const part = await this.store.read(partKey(id, number));
       try {
         if (part?.meta.etag !== etag) throw invalidPart(number);
-        yield* part.content(signal);
+        for await (const piece of part.content(signal)) {
+          for (const checksum of checksums) checksum.update(piece);
+          yield piece;
+        }
+        for (const checksum of checksums) checksum.endPart();
       } finally {
         await part?.close();
       }
     }
+    for (const checksum of checksums) checksum.verify();
   }
 
   private async get({ id, key }: Upload): Promise<UploadInfo> {

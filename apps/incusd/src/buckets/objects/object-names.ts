@@ -33,9 +33,14 @@ export function keyError(key: string): S3Error | undefined {
   return undefined;
 }
 
-/** A directory must not take the place of metadata. Incus allows that, so such keys can still be read. @throws S3Error */
-export function requireNewKey(key: string): void {
+/** @throws S3Error */
+export function requireKey(key: string): void {
   const error = keyError(key);
   if (error !== undefined) throw error;
+}
+
+/** A directory must not take the place of metadata. Incus allows that, so such keys can still be read and imported. @throws S3Error */
+export function requireNewKey(key: string): void {
+  requireKey(key);
   if (key.includes(`${META}/`)) throw new S3Error('InvalidArgument', `The key ${quote(key)} is reserved: a part ends in ${META}`);
 }

@@ -169,3 +169,35 @@ test('writes at the same time, empty objects, directories and parts cannot excee
   await uploads.complete(upload, [{ number: 1, etag }], undefined, signal);
   expect([store.space.used, await listed(), await uploads.list()]).toEqual([5 * BLOCK_BYTES, ['big'], []]);
 });
+
+test('an object that fills the bucket can be replaced, by one write at a time', async () => {
+  store.space.limit = 10 * BLOCK_BYTES;
+  const content = contentOf('x'.repeat(8 * BLOCK_BYTES));
+  await store.write('k', content);
+  const outcomes = await Promise.allSettled([store.write('k', content), store.write('k', content)]);
+  expect(outcomes.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+  async function* losingItsRoom(): AsyncGenerator<Buffer> {
+    await store.remove('k');
+    await store.write('other', content);
+    yield* content.chunks;
+  }
+  await expect(store.write('k', { ...content, chunks: losingItsRoom() })).rejects.toThrow('exceed');
+  expect([store.space.used, await listed()]).toEqual([9 * BLOCK_BYTES, ['other']]);
+});
+
+test('a large directory is counted although the request aborts, and its cached listing follows changes', async () => {
+  const names = Array.from({ length: 1100 }, (_, at) => `n${at}`).sort();
+  for (const name of names) plant(`data/${name}`, '');
+  store.space.limit = 1 << 30;
+  await expect(store.awaitCount(AbortSignal.abort())).rejects.toThrow('aborted');
+  await store.awaitCount(signal, false);
+  expect(store.space.used).toBe(1100 * BLOCK_BYTES);
+
+  const all = (): Promise<string[]> => Readable.from(sortedNames(store.data, '')).toArray();
+  await all();
+  // Only a second read of the directory would find it.
+  plant('data/unreported', '');
+  for (const key of ['a/b/c', 'gone/x', 'z']) await store.write(key, contentOf(''));
+  for (const key of ['n0', 'gone/x']) await store.remove(key);
+  expect(await all()).toEqual(['a/', ...names.slice(1), 'z']);
+});

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 import { KeyedTurns } from '../../volumes/keyed-turns.js';
@@ -8,9 +8,10 @@ import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
 import { hasObjects } from './key-walk.js';
 import { type Attributes, MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';
-import { DATA, fileOf, META, MINIO, TEMPORARY } from './object-names.js';
+import { DATA, fileOf, isMetaFile, META, MINIO, TEMPORARY } from './object-names.js';
 import { type Content, contentOf, ObjectStaging } from './object-staging.js';
 import { isReal, openPlain, piecesOf, type PlainFile, readSmall, syncDirectory } from './plain-files.js';
+import { forgetBelow, noteEntry } from './sorted-directory.js';
 
 /** It keeps its content when the object is replaced or deleted. The caller closes it. */
 export interface OpenObject {
@@ -46,6 +47,7 @@ export class ObjectStore {
   readonly data: string;
   private readonly staging: ObjectStaging;
   private readonly turns = new KeyedTurns();
+  private counting: Promise<void> | undefined;
 
   private constructor(
     volume: string,
@@ -61,12 +63,32 @@ export class ObjectStore {
     const store = new ObjectStore(await realpath(volume), closing, isDurable);
     if ((await ifPresent(lstat(join(volume, MINIO)))) !== undefined)
       throw notInS3("buckets in MinIO's format. Incus 7.0 converts one when a client first reads it");
+    forgetBelow(store.data);
     await store.staging.recover(store.data);
     return store;
   }
 
   inTurn<T>(name: string, work: () => Promise<T>): Promise<T> {
     return this.turns.run(name, work);
+  }
+
+  /**
+   * Changes wait while the objects are counted. The count continues after an abort, so that a client that tries again gets its result.
+   * @param starts False: only waits for a count that is running.
+   */
+  async awaitCount(signal?: AbortSignal, starts = true): Promise<void> {
+    if (starts && this.space.needsCount)
+      this.counting ??= this.turns
+        .run(CHANGES, async () => void (this.space.used = await measure(this.data, this.closing)))
+        .finally(() => (this.counting = undefined));
+    const { counting } = this;
+    if (counting === undefined || signal === undefined) return counting;
+    let wake = (): void => {};
+    const aborted = new Promise<void>((resolve) => (wake = resolve));
+    signal.addEventListener('abort', wake);
+    if (signal.aborted) wake();
+    await Promise.race([counting, aborted]).finally(() => signal.removeEventListener('abort', wake));
+    signal.throwIfAborted();
   }
 
   async read(key: string): Promise<OpenObject | undefined> {
@@ -100,8 +122,10 @@ export class ObjectStore {
   async write(key: string, content: Content, options: WriteOptions = {}): Promise<ObjectMeta> {
     const path = join(this.data, fileOf(key));
     await options.precondition?.();
-    if (this.space.needsCount) await this.turns.run(CHANGES, async () => (this.space.used ??= await measure(this.data, this.closing)));
-    const release = this.space.reserve(options.isPrepaid === true ? 0 : chargeOf(content.bytes));
+    if (this.space.needsCount) await this.awaitCount();
+    const charge = options.isPrepaid === true ? 0 : chargeOf(content.bytes);
+    const replaced = await this.chargeAt(path);
+    const release = this.space.reserve(charge, replaced);
     const stage = async (staged: string): Promise<ObjectMeta> => {
       const md5 = await this.staging.write(staged, content);
       const modified = (options.modifiedAt ?? new Date()).toISOString();
@@ -109,6 +133,8 @@ export class ObjectStore {
       await this.staging.write(`${staged}${META}`, contentOf(JSON.stringify(meta)));
       await this.turns.run(CHANGES, async () => {
         await options.precondition?.();
+        // The reservation relies on the former object, which may have been deleted since.
+        if (replaced > 0) this.space.require(Math.min(charge, replaced) - (await this.chargeAt(path)));
         await this.makeParents(key);
         await this.turns.run(path, () => this.publish(key, staged, content.bytes));
         release();
@@ -120,6 +146,12 @@ export class ObjectStore {
     return meta;
   }
 
+  /** Zero if no object is there, or nothing is counted. */
+  private async chargeAt(path: string): Promise<number> {
+    const stats = this.space.limit !== undefined && (await isReal(dirname(path))) ? await ifPresent(lstat(path)) : undefined;
+    return stats?.isFile() === true ? chargeOf(stats.size) : 0;
+  }
+
   /** Needs no free space. A missing object is no error. */
   async remove(key: string, precondition?: () => Promise<void>): Promise<void> {
     const path = join(this.data, fileOf(key));
@@ -129,6 +161,7 @@ export class ObjectStore {
       if (stats?.isFile() !== true) return undefined;
       await this.turns.run(path, async () => {
         await unlink(path);
+        noteEntry(path, 'file', false);
         this.space.add(-chargeOf(stats.size));
         await rm(`${path}${META}`, { force: true });
       });
@@ -152,10 +185,13 @@ export class ObjectStore {
     try {
       for (const name of await readdir(directory)) if (name !== last) await rm(join(directory, name), { recursive: true });
       await rm(directory, { recursive: true });
+      noteEntry(directory, 'directory', false);
       this.space.add(-freed);
     } catch (error) {
       this.space.used = undefined;
       throw error;
+    } finally {
+      forgetBelow(directory);
     }
   }
 
@@ -165,6 +201,7 @@ export class ObjectStore {
     try {
       for (; directory !== this.data; directory = dirname(directory)) {
         await rmdir(directory);
+        noteEntry(directory, 'directory', false);
         this.space.add(-BLOCK_BYTES);
       }
     } catch (error) {
@@ -178,12 +215,16 @@ export class ObjectStore {
     const parent = join(this.data, ...segments);
     if ((await isReal(parent)) && (await lstat(parent)).isDirectory()) return;
     for (let depth = 0; depth <= segments.length; depth++) {
-      const stats = await ifPresent(lstat(join(this.data, ...segments.slice(0, depth))));
+      const first = join(this.data, ...segments.slice(0, depth));
+      const stats = await ifPresent(lstat(first));
       if (stats?.isDirectory() === true) continue;
-      if (stats !== undefined) throw collision(key, `${quote(segments.slice(0, depth).join('/'))} is an object`);
+      // Only an import has such a key. Where it came from, the other object had no metadata either.
+      if (stats !== undefined && isMetaFile(basename(first))) await unlink(first);
+      else if (stats !== undefined) throw collision(key, `${quote(segments.slice(0, depth).join('/'))} is an object`);
       const bytes = (segments.length - Math.max(depth - 1, 0)) * BLOCK_BYTES;
       this.space.require(bytes);
       await mkdir(parent, { recursive: true, mode: 0o700 });
+      for (let made = parent; made.length >= first.length; made = dirname(made)) noteEntry(made, 'directory', true);
       return this.space.add(bytes);
     }
   }
@@ -197,6 +238,7 @@ export class ObjectStore {
       await this.discard(directory);
     }
     await rename(staged, path);
+    noteEntry(path, 'file', true);
     this.space.add(chargeOf(bytes) - (former?.isFile() === true ? chargeOf(former.size) : 0));
     try {
       await rename(`${staged}${META}`, `${path}${META}`);

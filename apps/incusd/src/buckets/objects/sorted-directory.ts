@@ -1,5 +1,7 @@
 import { lstat, opendir } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { bytesOf } from '../protocol/s3-request.js';
 import { FOLDER_FILE, isMetaFile } from './object-names.js';
 
 /** Names in memory for one directory. A larger one is read again for each batch. */
@@ -7,17 +9,59 @@ const BATCH_NAMES = 20_000;
 /** Smaller directories fit on one page of a listing. */
 const CACHED_NAMES_MIN = 1000;
 const CACHED_BATCHES_MAX = 16;
-/** The time of a directory is coarse. Only if it is older than this will the next change give it a different one. */
-const SETTLED_MS = 2000;
+/** After this time a listing also shows files that a different program has put there. */
+const CACHED_MS = 300_000;
 
 interface Batch {
   readonly from: string;
   readonly names: readonly string[];
-  readonly isLast: boolean;
+  /** Larger names are left out. Undefined: none is. */
+  readonly last: string | undefined;
+  readonly readAtMs: number;
 }
 
-/** By the directory's inode and time of change, oldest first. The next page of a listing continues in them. */
+interface Change {
+  readonly name: string;
+  readonly exists: boolean;
+}
+
+/** By directory, oldest first. The next page of a listing continues in them. `ObjectStore` reports each change. */
 const cache = new Map<string, Batch>();
+/** The directories that are being read, each with the changes that the reader may have missed. */
+const readings = new Set<{ readonly directory: string; readonly changes: Change[] }>();
+
+const covers = ({ from, last }: Batch, name: string): boolean => from <= name && name <= (last ?? name);
+const listedName = (name: string, isDirectory: boolean): string => (isDirectory ? `${name}/` : name === FOLDER_FILE ? '' : name);
+
+/** Call it after an object or a directory is created or removed. */
+export function noteEntry(path: string, kind: 'file' | 'directory', exists: boolean): void {
+  const directory = dirname(path);
+  const change = { name: listedName(bytesOf(basename(path)), kind === 'directory'), exists };
+  for (const reading of readings) if (reading.directory === directory) reading.changes.push(change);
+  const batch = cache.get(directory);
+  if (batch === undefined) return;
+  if (batch.names.length > 2 * BATCH_NAMES) cache.delete(directory);
+  else cache.set(directory, changed(batch, change));
+}
+
+/** Drops what is cached of a directory and those below it. */
+export function forgetBelow(directory: string): void {
+  for (const known of cache.keys()) if (`${known}/`.startsWith(`${directory}/`)) cache.delete(known);
+}
+
+/** Returns a copy, because a listing may be iterating over the names. */
+function changed(batch: Batch, { name, exists }: Change): Batch {
+  if (!covers(batch, name)) return batch;
+  const { names } = batch;
+  let [at, end] = [0, names.length];
+  while (at < end) {
+    const middle = (at + end) >> 1;
+    if ((names[middle] ?? '') < name) at = middle + 1;
+    else end = middle;
+  }
+  if ((names[at] === name) === exists) return batch;
+  return { ...batch, names: exists ? names.toSpliced(at, 0, name) : names.toSpliced(at, 1) };
+}
 
 /**
  * The objects and subdirectories of a directory in the order of their keys, as bytes (`bytesOf`). Subdirectories end in a slash.
@@ -25,25 +69,29 @@ const cache = new Map<string, Batch>();
  */
 export async function* sortedNames(directory: string, from: string, batchNames = BATCH_NAMES): AsyncGenerator<string> {
   for (let next = from; ; ) {
-    const { names, isLast } = await batchOf(directory, next, batchNames);
+    const { names, last } = await batchOf(directory, next, batchNames);
     for (const name of names) if (name >= next) yield name;
-    if (isLast) return;
-    next = `${names.at(-1)}\0`;
+    if (last === undefined) return;
+    next = `${last}\0`;
   }
 }
 
 async function batchOf(directory: string, from: string, batchNames: number): Promise<Batch> {
-  const stats = await ifPresent(lstat(directory));
-  if (stats?.isDirectory() !== true) return { from, names: [], isLast: true };
-  const key = `${stats.ino} ${stats.ctimeMs} ${directory}`;
-  const known = cache.get(key);
-  if (known !== undefined && known.from <= from && (known.isLast || from <= (known.names.at(-1) ?? ''))) return known;
-  const isSettled = Date.now() - stats.ctimeMs > SETTLED_MS;
-  const batch = await readBatch(directory, from, batchNames);
-  cache.delete(key);
-  if (isSettled && batch.names.length > CACHED_NAMES_MIN) cache.set(key, batch);
-  for (const old of [...cache.keys()].slice(0, -CACHED_BATCHES_MAX)) cache.delete(old);
-  return batch;
+  if ((await ifPresent(lstat(directory)))?.isDirectory() !== true) return { from, names: [], last: undefined, readAtMs: 0 };
+  const known = cache.get(directory);
+  if (known !== undefined && covers(known, from) && performance.now() - known.readAtMs < CACHED_MS) return known;
+  const reading = { directory, changes: [] as Change[] };
+  readings.add(reading);
+  try {
+    let batch = await readBatch(directory, from, batchNames);
+    for (const change of reading.changes) batch = changed(batch, change);
+    cache.delete(directory);
+    if (batch.names.length > CACHED_NAMES_MIN) cache.set(directory, batch);
+    for (const old of [...cache.keys()].slice(0, -CACHED_BATCHES_MAX)) cache.delete(old);
+    return batch;
+  } finally {
+    readings.delete(reading);
+  }
 }
 
 async function readBatch(directory: string, from: string, batchNames: number): Promise<Batch> {
@@ -54,9 +102,9 @@ async function readBatch(directory: string, from: string, batchNames: number): P
   };
   for await (const entry of (await ifPresent(opendir(directory, { encoding: 'latin1', bufferSize: 1024 }))) ?? []) {
     if (!entry.isDirectory() && (!entry.isFile() || isMetaFile(entry.name))) continue;
-    const name = entry.isDirectory() ? `${entry.name}/` : entry.name === FOLDER_FILE ? '' : entry.name;
+    const name = listedName(entry.name, entry.isDirectory());
     if (name >= from && (last === undefined || name < last) && names.push(name) >= 2 * batchNames) trim();
   }
   trim();
-  return { from, names, isLast: last === undefined };
+  return { from, names, last, readAtMs: performance.now() };
 }

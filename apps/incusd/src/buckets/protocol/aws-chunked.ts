@@ -5,6 +5,9 @@ import { type Proof, sha256 } from './signature.js';
 
 const LINE_BYTES_MAX = 256;
 const TRAILER_LINES_MAX = 16;
+/** Each chunk takes time. S3 wants 8 KiB in each, but some clients send whatever their source gives them, so only the average is limited. */
+const AVERAGE_BYTES_MIN = 1024;
+const FREE_CHUNKS = 256;
 const TRAILER_SIGNATURE = 'x-amz-trailer-signature';
 
 const incomplete = (): S3Error => new S3Error('IncompleteBody', 'The aws-chunked body is malformed or ends early');
@@ -53,10 +56,13 @@ export async function* decodeChunks(
   trailers: Map<string, string>,
 ): AsyncGenerator<Buffer> {
   const reader = new Reader(source[Symbol.asyncIterator]());
-  for (;;) {
+  for (let count = 0, total = 0; ; count++) {
     const [, size, signature = ''] = /^([0-9a-f]{1,10})(?:;chunk-signature=([0-9a-f]{64}))?$/i.exec((await reader.line()) ?? '') ?? [];
     if (size === undefined) throw incomplete();
     const bytes = Number.parseInt(size, 16);
+    total += bytes;
+    if (bytes > 0 && count > FREE_CHUNKS + total / AVERAGE_BYTES_MIN)
+      throw new S3Error('InvalidChunkSizeError', 'The chunks of the body are too small. Send at least 8 KiB in each');
     const hash = createHash('sha256');
     for (let left = bytes; left > 0; ) {
       const piece = await reader.some(left);

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Checksum, crc32c, makeCrc32 } from '@incus/base/crc32.js';
-import { notInS3 } from './s3-error.js';
+import { notInS3, S3Error } from './s3-error.js';
 
 export interface Digest {
   update(bytes: Buffer): unknown;
@@ -60,4 +60,40 @@ export function digestFor(header: string): Digest {
   const create = DIGESTS.get(header);
   if (create === undefined) throw notInS3(`the checksum ${header}`);
   return create();
+}
+
+/** Verifies a checksum of an object that is joined from parts: that of its bytes, or the composite one of its parts' checksums. */
+export class JoinedChecksum {
+  private readonly whole: Digest;
+  private readonly composite: Digest;
+  private part: Digest | undefined;
+
+  /** @param type `x-amz-checksum-type`, which not every client sends. @throws S3Error for an unknown algorithm */
+  constructor(
+    private readonly header: string,
+    private readonly expected: string,
+    type: string | undefined,
+  ) {
+    [this.whole, this.composite] = [digestFor(header), digestFor(header)];
+    if (type !== 'FULL_OBJECT') this.part = digestFor(header);
+  }
+
+  update(bytes: Buffer): void {
+    this.whole.update(bytes);
+    this.part?.update(bytes);
+  }
+
+  endPart(): void {
+    if (this.part === undefined) return;
+    this.composite.update(this.part.digest());
+    this.part = digestFor(this.header);
+  }
+
+  /** @throws S3Error */
+  verify(): void {
+    const digests = this.part === undefined ? [this.whole] : [this.whole, this.composite];
+    // A composite checksum may end in the number of parts.
+    if (!digests.some((one) => one.digest().toString('base64') === this.expected.replace(/-\d+$/, '')))
+      throw new S3Error('BadDigest', `The object does not match ${this.header}`);
+  }
 }

@@ -11,6 +11,7 @@ const STATUS = {
   InternalError: 500,
   InvalidAccessKeyId: 403,
   InvalidArgument: 400,
+  InvalidChunkSizeError: 403,
   InvalidPart: 400,
   InvalidPartOrder: 400,
   InvalidRange: 416,

@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { createHmac } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
 import { digestFor } from './checksums.js';
@@ -77,7 +78,29 @@ describe('a signature', () => {
   test('does not cover headers or parameters that are added later', () => {
     expect(() => proofOf(requestOf('GET', URL, { ...HOST, 'x-amz-copy-source': 'b/k' }))).toThrow('must be signed');
     expect(proofOf(requestOf('GET', `${URL}&x-amz-copy-source=b/k`, HOST))).toBeUndefined();
-    expect(() => proofOf(requestOf('GET', '/b/k?AWSAccessKeyId=a&Expires=9999999999&Signature=s&acl', HOST))).toThrow('version 2');
+    expect(() => proofOf(requestOf('GET', '/b/k?AWSAccessKeyId=a&Expires=1369353660&Signature=s&acl', HOST))).toThrow('version 2');
+  });
+
+  test('of version 2 covers the part of an upload and the headers in the URL, for 7 days at most', () => {
+    const expires = NOW / 1000 + 60;
+    const text = `PUT\n\ntext/plain\n${expires}\nx-amz-meta-a:b\n/b/k?partNumber=1&uploadId=u`;
+    const signature = encodeURIComponent(createHmac('sha1', SECRET).update(text).digest('base64'));
+    const url = `/b/k?uploadId=u&partNumber=1&AWSAccessKeyId=a&Signature=${signature}&content-type=text%2Fplain&x-amz-meta-a=b&Expires=${expires}`;
+    const request = requestOf('PUT', url, HOST);
+    expect(proofOf(request)).toBeDefined();
+    expect([...withoutSignature(request).query.keys()]).toEqual(['uploadId', 'partNumber']);
+    expect(withoutSignature(request).headers.get('content-type')).toBe('text/plain');
+    for (const part of ['uploadId=u', 'partNumber=1', 'plain', 'meta-a=b'])
+      expect(proofOf(requestOf('PUT', url.replace(part, `${part}0`), HOST))).toBeUndefined();
+    expect(() => proofOf(request, NOW - 8 * 1440 * MINUTE)).toThrow('7 days');
+  });
+
+  test('in the URL passes a checksum on, except that of an empty body', () => {
+    const checksumOf = (value: string) =>
+      withoutSignature(requestOf('PUT', `/b/k?x-amz-checksum-crc32=${encodeURIComponent(value)}`, HOST)).headers.get(
+        'x-amz-checksum-crc32',
+      );
+    expect([checksumOf('AAAAAA=='), checksumOf('y/Q5Jg==')]).toEqual([undefined, 'y/Q5Jg==']);
   });
 
   test('is refused after any change of the URL or a signed header', async () => {
@@ -144,6 +167,15 @@ describe('an aws-chunked body', () => {
     await expect(attempt('4\r\n1234\r\n0\r\nx-amz-checksum-crc32:y/Q5Jg==\r\n\r\n')).rejects.toThrow('crc32');
     await expect(attempt('4\r\n1234\r\n0\r\n\r\n')).rejects.toThrow('crc32');
     await expect(attempt('1'.repeat(100_000))).rejects.toThrow('malformed');
+  });
+
+  test('may have chunks of the size of packets, but not many tiny ones', async () => {
+    const attempt = (bytes: number): Promise<string> => {
+      const body = `${`${bytes.toString(16)}\r\n${'a'.repeat(bytes)}\r\n`.repeat(1000)}0\r\n\r\n`;
+      return read(requestOf('PUT', '/b/k', {}), { payload: 'STREAMING-UNSIGNED-PAYLOAD-TRAILER' }, Readable.from([Buffer.from(body)]));
+    };
+    expect((await attempt(1400)).length).toBe(1_400_000);
+    await expect(attempt(1)).rejects.toThrow('too small');
   });
 });
 

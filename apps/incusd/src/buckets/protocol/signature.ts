@@ -1,4 +1,5 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
+import { digestFor, isChecksumHeader } from './checksums.js';
 import { notInS3, S3Error } from './s3-error.js';
 import { bytesOf, cut, encoded, encodedPath, type S3Request } from './s3-request.js';
 
@@ -123,14 +124,26 @@ function version4(request: S3Request, { credential, headerNames, signature, time
 
 const VERSION_2_FIELDS: ReadonlySet<string> = new Set(['AWSAccessKeyId', 'Expires', 'Signature']);
 
-/** `s3cmd signurl` makes these. They cover only some parameters, so they are accepted for one object and without any others. */
-function fromVersion2Url({ method, rawPath, key, query, headers }: S3Request, nowMs: number): Claim {
+/** The parameters that version 2 signs and that this server knows. */
+const VERSION_2_RESOURCES = /^(response-[a-z-]+|partNumber|uploadId|uploads)$/;
+/** Headers that a signed URL may carry as parameters. */
+const HEADER_IN_URL = /^(content-type|content-md5|x-amz-[\w.-]+)$/i;
+
+/** `s3cmd signurl` and boto3 make these. They cover only some parameters, so they are accepted for one object and without any others. */
+function fromVersion2Url({ method, rawPath, key, query, headers: sent }: S3Request, nowMs: number): Claim {
   const expires = query.get('Expires') ?? '';
   if (!/^\d{1,12}$/.test(expires)) throw malformed('expiry');
   if (nowMs > Number(expires) * 1000) throw expired();
-  const others = [...query].filter(([name]) => !VERSION_2_FIELDS.has(name)).sort(([a], [b]) => (a < b ? -1 : 1));
-  if (key === '' || others.some(([name]) => !name.startsWith('response-'))) throw notInS3('signature version 2 for this request');
-  const search = others.length === 0 ? '' : `?${others.map((pair) => pair.join('=')).join('&')}`;
+  if ((Number(expires) - EXPIRY_SECONDS_MAX) * 1000 > nowMs + SKEW_MS_MAX) throw malformed('expiry: at most 7 days');
+  if (key === '') throw notInS3('signature version 2 for this request');
+  const [headers, resources] = [new Map(sent), [] as string[]];
+  for (const [name, value] of [...query].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    // A line break would let one value stand for two signed headers.
+    if (HEADER_IN_URL.test(name) && !value.includes('\n')) headers.set(name.toLowerCase(), bytesOf(value));
+    else if (VERSION_2_RESOURCES.test(name)) resources.push(value === '' ? name : `${name}=${value}`);
+    else if (!VERSION_2_FIELDS.has(name)) throw notInS3(`signature version 2 with ?${name}`);
+  }
+  const search = resources.length === 0 ? '' : `?${resources.join('&')}`;
   const amazon = [...headers.keys()].filter((name) => name.startsWith('x-amz-')).sort();
   const text = [
     ...[method, headers.get('content-md5') ?? '', headers.get('content-type') ?? '', expires],
@@ -151,7 +164,9 @@ export function withoutSignature(request: S3Request): S3Request {
   const [query, headers] = [new Map<string, string>(), new Map(request.headers)];
   for (const [name, value] of request.query) {
     if (VERSION_2_FIELDS.has(name) || VERSION_4_FIELDS.test(name)) continue;
-    if (/^x-amz-/i.test(name)) headers.set(name.toLowerCase(), bytesOf(value));
+    // The JavaScript SDK signs the URL of an upload with the checksum of an empty body.
+    if (name.startsWith('x-amz-') && isChecksumHeader(name) && value === digestFor(name).digest().toString('base64')) continue;
+    if (HEADER_IN_URL.test(name)) headers.set(name.toLowerCase(), bytesOf(value));
     else query.set(name, value);
   }
   return { ...request, query, headers };

@@ -1,4 +1,5 @@
 import type { XmlElement } from '@rgrove/parse-xml';
+import { xmlRoot } from '@incus/drivers/documents/xml-root.js';
 import { S3Error } from './s3-error.js';
 
 /** Child elements by name. An array repeats the element, and undefined leaves it out. */
@@ -26,7 +27,7 @@ const DOCUMENT_BYTES_MAX = 2 * 1024 * 1024;
 /** Parsing blocks the daemon, and takes time for each tag. */
 const TAGS_MAX = 100_000;
 
-/** The parser does not expand entities of a DTD. @throws S3Error */
+/** @throws S3Error */
 export async function readXml(chunks: AsyncIterable<Buffer>, rootName: string): Promise<XmlElement> {
   const pieces: Buffer[] = [];
   let [bytes, tags] = [0, 0];
@@ -36,10 +37,9 @@ export async function readXml(chunks: AsyncIterable<Buffer>, rootName: string): 
     if (bytes > DOCUMENT_BYTES_MAX || tags > TAGS_MAX) throw new S3Error('EntityTooLarge', 'The XML document is too large');
     pieces.push(chunk);
   }
-  const { parseXml } = await import('@rgrove/parse-xml');
   let root: XmlElement | null;
   try {
-    ({ root } = parseXml(Buffer.concat(pieces).toString()));
+    root = await xmlRoot(Buffer.concat(pieces).toString());
   } catch {
     throw new S3Error('MalformedXML', 'The body is not well-formed XML');
   }

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:https';
 import type { Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
+import { parseIp } from '@incus/api/values/address.js';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { parseListenAddress } from '../../http/listeners.js';
@@ -17,6 +18,11 @@ const CONNECTIONS_MAX = 2048;
 const CONNECTIONS_OF_HOST_MAX = 512;
 const LIMITS = { handshakeTimeout: 10_000, headersTimeout: 20_000, requestTimeout: 0, keepAliveTimeout: 30_000, maxHeaderSize: 16_384 };
 const SILENCE_MS = 120_000;
+
+/** Whom a connection counts against. One host can use every address of an IPv6 /64. */
+export function hostOf(address: string): string {
+  return parseIp(address.replace(/%.*/, ''))?.bytes.slice(0, 8).join() ?? address;
+}
 
 /** Serves S3 over TLS at `core.storage_buckets_address`, with the server's certificate. */
 @Injectable()
@@ -75,7 +81,7 @@ export class S3Listener {
   }
 
   private track(socket: Socket): void {
-    const host = socket.remoteAddress ?? '';
+    const host = hostOf(socket.remoteAddress ?? '');
     const count = (change: number): number => {
       const now = (this.countOfHost.get(host) ?? 0) + change;
       if (now === 0) this.countOfHost.delete(host);

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { type BucketGrant, grantsOf } from '@incus/db/repositories/storage-bucket-keys.repository.js';
@@ -16,9 +17,33 @@ import { ownerOf, sendError, sendResult } from './exchange.js';
 import { operationOf } from './operations.js';
 
 type Verified = BucketGrant & { readonly proof: Proof };
+type Grants = readonly [Verified, ...Verified[]];
 
 /** Incus does not record when a bucket was created. */
 const UNKNOWN_DATE = new Date(0).toISOString();
+
+/** How long the rest of a body is read after the reply. */
+const DRAIN_MS = { anonymous: 3000, authenticated: 120_000 };
+const DISCONNECTED = /^(ABORT_ERR|ECONNRESET|EPIPE|ERR_STREAM_\w+)$/;
+
+/** Whether the error only says that the connection has ended. */
+function isDisconnection(error: unknown): boolean {
+  const { name, code = '' } = error as NodeJS.ErrnoException;
+  return name === 'AbortError' || DISCONNECTED.test(code);
+}
+
+/** Many clients read the reply only after they have sent the whole body. */
+function drain(message: IncomingMessage, socket: Socket, limitMs: number): void {
+  message.resume();
+  if (message.complete || socket.destroyed) return;
+  const timer = setTimeout(() => socket.destroy(), limitMs);
+  const cancel = (): void => {
+    clearTimeout(timer);
+    socket.off('close', cancel);
+  };
+  socket.once('close', cancel);
+  message.once('end', cancel);
+}
 
 /**
  * Authenticates S3 requests and runs them. It reads this member's replica, so buckets work while the cluster has no quorum. That is
@@ -40,19 +65,27 @@ export class S3Requests {
       if (awaitsContinue) response.writeContinue();
       return body;
     };
+    const { socket } = message;
+    let drainMs = DRAIN_MS.anonymous;
+    // Each pipelined request listens for the end of the connection.
+    socket.setMaxListeners(0);
     try {
-      await this.answer(message, response, { [Symbol.asyncIterator]: invited });
+      const signed = parseRequest(message.method ?? '', message.url ?? '', message.rawHeaders);
+      const grants = this.authenticate(signed);
+      drainMs = DRAIN_MS.authenticated;
+      await this.answer(signed, grants, response, { [Symbol.asyncIterator]: invited });
     } catch (error) {
-      if (!message.socket.destroyed && !response.writableEnded) sendError(response, this.explained(error));
+      const isGone = response.destroyed || socket.destroyed;
+      // A download that fails has closed its connection already, and its error must still be logged.
+      const refusal = isGone && isDisconnection(error) ? undefined : this.explained(error);
+      if (refusal !== undefined && !isGone && !response.writableEnded) sendError(response, refusal);
     }
-    // Many clients read the reply only after they have sent the whole body.
     await body.return?.();
-    message.resume();
+    drain(message, socket, drainMs);
   }
 
-  private async answer(message: IncomingMessage, response: ServerResponse, body: AsyncIterable<Buffer>): Promise<void> {
-    const signed = parseRequest(message.method ?? '', message.url ?? '', message.rawHeaders);
-    const grants = this.authenticate(signed);
+  private async answer(signed: S3Request, grants: Grants, response: ServerResponse, body: AsyncIterable<Buffer>): Promise<void> {
+    const { socket } = response.req;
     const [{ bucketId, role, proof }] = grants;
     if (signed.bucket === '') return listBuckets(signed, grants, response);
     const request = withoutSignature(signed);
@@ -61,11 +94,13 @@ export class S3Requests {
     const bucket = this.store.readNow((view) => getBucketById(view, bucketId));
     const gone = new AbortController();
     const abort = (): void => gone.abort();
-    const disconnect = (): void => void message.socket.destroy();
+    const disconnect = (): void => void socket.destroy();
     // A pipelined request that waits for its turn gets no event of its own.
-    message.socket.setMaxListeners(0).once('close', abort);
-    const run = this.buckets.use(bucket, gone.signal, async (store, signal) => {
+    socket.once('close', abort);
+    const run = this.buckets.use(bucket, operation.reads ? 'read' : 'write', gone.signal, async (store, signal) => {
       signal.addEventListener('abort', disconnect);
+      const isDeletion = request.method === 'DELETE' || request.query.has('delete');
+      if (operation.reads !== true) await store.awaitCount(signal, !isDeletion);
       await operation.run({
         request,
         response,
@@ -74,11 +109,11 @@ export class S3Requests {
         payload: (headers = request.headers) => payloadOf({ headers }, proof, body),
       });
     });
-    await run.finally(() => message.socket.off('close', abort));
+    await run.finally(() => socket.off('close', abort));
   }
 
   /** The answer does not reveal whether a bucket of a different tenant exists. @throws S3Error */
-  private authenticate(request: S3Request): [Verified, ...Verified[]] {
+  private authenticate(request: S3Request): Grants {
     const claim = claimOf(request, Date.now());
     const candidates = this.store.readNow((view) => grantsOf(view, this.thisMember.id, claim.accessKey, request.bucket || undefined));
     if (candidates.length === 0)

@@ -1,5 +1,6 @@
-import { MultipartUploads, PARTS_MAX, type Upload } from '../objects/multipart-uploads.js';
+import { type Expected, MultipartUploads, PARTS_MAX, type Upload } from '../objects/multipart-uploads.js';
 import { requireNewKey } from '../objects/object-names.js';
+import { isChecksumHeader, JoinedChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type S3Request, wholeNumber } from '../protocol/s3-request.js';
 import { childrenOf, childText, readXml } from '../protocol/xml.js';
@@ -39,17 +40,26 @@ export async function putPart(exchange: Exchange): Promise<void> {
   sendResult(response, 'CopyPartResult', { LastModified: isoTime(meta.last_modified), ETag: quoted(meta) });
 }
 
+function expectedBy({ headers }: S3Request): Expected {
+  const size = headers.get('x-amz-mp-object-size');
+  const checksums = [...headers]
+    .filter(([name]) => name !== 'content-md5' && isChecksumHeader(name))
+    .map(([name, value]) => new JoinedChecksum(name, value, headers.get('x-amz-checksum-type')));
+  return { bytes: size === undefined ? undefined : wholeNumber('x-amz-mp-object-size', size), checksums };
+}
+
 export async function completeUpload(exchange: Exchange): Promise<void> {
   const { request, response, store, signal } = exchange;
   requireNewKey(request.key);
-  // Here these headers describe the whole object. Each part was checked when it arrived.
+  // Here these headers describe the whole object.
   const headers = new Map([...request.headers].filter(([name]) => !name.startsWith('x-amz-checksum-')));
   const parts = childrenOf(await readXml(exchange.payload(headers).chunks, 'CompleteMultipartUpload'), 'Part').map((part) => ({
     number: partNumber(childText(part, 'PartNumber')?.trim()),
     etag: (childText(part, 'ETag') ?? '').trim().replaceAll('"', ''),
   }));
   if (parts.length === 0) throw new S3Error('MalformedXML', 'The upload needs at least one part');
-  const meta = await patiently(response, new MultipartUploads(store).complete(uploadOf(request), parts, writeCondition(exchange), signal));
+  const joining = new MultipartUploads(store).complete(uploadOf(request), parts, writeCondition(exchange), signal, expectedBy(request));
+  const meta = await patiently(response, joining);
   sendResult(response, 'CompleteMultipartUploadResult', { Bucket: request.bucket, Key: request.key, ETag: quoted(meta) });
 }
 

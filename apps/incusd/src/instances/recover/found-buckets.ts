@@ -1,6 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
+import { hasDiskLimit } from '@incus/api/projects/project-limits.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import { insertBucketKey } from '@incus/db/repositories/storage-bucket-keys.repository.js';
 import { findBucket, insertBucket } from '@incus/db/repositories/storage-buckets.repository.js';
 import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
@@ -41,6 +42,10 @@ export function insertFoundBucket(
 ): void {
   if (effectiveProject(tx, project, 'storage.buckets') !== project) throw invalid('The project needs features.storage.buckets=true');
   const bucket = { pool: spec.name, project, name, nodeId, description: '', config: withPoolPresets(spec.config, 'bucket', {}) };
+  if (!bucket.config['size'] && hasDiskLimit(getProject(tx, project).config, spec.name))
+    throw invalid(
+      'The project has a disk limit, and the size of the bucket is unknown. Set "volume.size" on the pool or unset the limit, and recover again',
+    );
   insertBucketKey(tx, insertBucket(tx, bucket), key);
   tx.emit(bucketEvent(caller, 'created', bucket));
 }

@@ -1,6 +1,7 @@
 /** Reads the description of a VM in an OVA: OVF 1 and 2 (DMTF DSP0243), with the extensions of VMware and VirtualBox. */
 import type { XmlElement } from '@rgrove/parse-xml';
 import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
+import { xmlRoot } from '../../documents/xml-root.js';
 
 export interface OvfFile {
   readonly name: string;
@@ -60,12 +61,11 @@ class Node {
   }
 }
 
-/** The parser expands no entities of a DTD and reads no other files. @throws Fault `invalid` */
+/** @throws Fault `invalid` */
 export async function readOvf(document: Buffer): Promise<OvfMachine> {
-  const { parseXml } = await import('@rgrove/parse-xml');
   let root: XmlElement | null;
   try {
-    ({ root } = parseXml(new TextDecoder(document[0] === 0xff ? 'utf-16le' : 'utf-8').decode(document)));
+    root = await xmlRoot(new TextDecoder(document[0] === 0xff ? 'utf-16le' : 'utf-8').decode(document));
   } catch (error) {
     throw malformed(messageOf(error).split('\n', 1)[0] ?? '');
   }

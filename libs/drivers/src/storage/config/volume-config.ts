@@ -117,9 +117,9 @@ export function withPoolPresets(
   for (const [poolKey, value] of Object.entries(pool)) {
     if (!poolKey.startsWith('volume.')) continue;
     const key = poolKey.slice('volume.'.length);
-    if (type !== 'custom' && (key === 'size' || [CUSTOM_RULES, BLOCK_RULES, BACKUP_RULES].some((rules) => Object.hasOwn(rules, key))))
-      continue;
-    if (type === 'bucket' && Object.hasOwn(SNAPSHOT_RULES, key)) continue;
+    if (key === 'size' && type !== 'custom' && type !== 'bucket') continue;
+    if (type !== 'custom' && [CUSTOM_RULES, BLOCK_RULES, BACKUP_RULES].some((rules) => Object.hasOwn(rules, key))) continue;
+    if (type === 'bucket' && key !== 'size' && Object.hasOwn(SNAPSHOT_RULES, key)) continue;
     if (Object.hasOwn(BLOCK_RULES, key) && content !== 'block') continue;
     if (Object.hasOwn(CUSTOM_RULES, key) && content !== 'filesystem') continue;
     if (key === 'zfs.block_mode' && (type === 'virtual-machine' || content !== 'filesystem')) continue;
