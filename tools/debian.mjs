@@ -36,6 +36,8 @@ export const RUN_PACKAGES = [
 ];
 /** To run VMs. */
 export const VIRTUAL_MACHINE_PACKAGES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'swtpm', 'swtpm-tools', 'genisoimage'];
+/** A Ceph cluster for the tests, and QEMU's client for it. */
+export const CEPH_PACKAGES = ['ceph-common', 'ceph-mon', 'ceph-mgr', 'ceph-osd', 'ceph-mds', 'ceph-fuse', 'radosgw', 'qemu-block-extra'];
 /** What only the tests use. */
 export const TEST_PACKAGES = [
   'apparmor',

@@ -1,6 +1,7 @@
 /**
  * The machines in which drivers are tested whose file systems or devices the host's kernel lacks: Debian with its own kernel, to be
- * booted by QEMU. Both have QEMU; one has ZFS and LVM, the other one drivers for hardware. Needs root, the packages in debian.mjs, and Debian's mirror the first time; what was made is kept in
+ * booted by QEMU. One has ZFS and LVM, one the clients of Ceph and lvmlockd, and one drivers for hardware. Needs root, the packages in
+ * debian.mjs, and Debian's mirror the first time; what was made is kept in
  * INCUS_TEST_CACHE. Compiling ZFS takes some ten minutes, so its modules are kept by themselves and serve later images, too.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,7 +14,7 @@ import { cache, debianTree, exists, mirror } from '../fixtures/images/debian-tre
 /**
  * @import { Say } from '../../tools/debian.mjs'
  * @typedef {{ recipe: number, kernel: string, hasZfs: boolean, packages: readonly string[] }} Kind
- * @typedef {{ kernel: string, zfs?: string, lvm?: string, qemu?: string }} Versions
+ * @typedef {{ kernel: string, zfs?: string, lvm?: string, ceph?: string, qemu?: string }} Versions
  */
 
 const RELEASE = 'bookworm';
@@ -31,6 +32,10 @@ const KINDS = {
   storage: {
     ...{ recipe: 2, kernel: 'cloud-amd64', hasZfs: true },
     packages: ['lvm2', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', ...MACHINES, ...BASE],
+  },
+  shared: {
+    ...{ recipe: 1, kernel: 'cloud-amd64', hasZfs: false },
+    packages: ['ceph-common', 'lvm2', 'lvm2-lockd', 'sanlock', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', 'libuv1', ...BASE],
   },
   // The kernel for clouds has no USB.
   devices: {
@@ -117,7 +122,9 @@ async function install(root, { kernel: flavour, packages: more, hasZfs }) {
   inRoot(root, UNPACK, `linux-image-${kernel}`);
   /** @param {string} name */
   const versionOf = (name) => inRoot(root, 'dpkg-query -W -f \'${Version}\' "$1"', name).trim();
-  return hasZfs ? { kernel, zfs: versionOf('zfsutils-linux'), lvm: versionOf('lvm2') } : { kernel, qemu: versionOf('qemu-system-x86') };
+  if (hasZfs) return { kernel, zfs: versionOf('zfsutils-linux'), lvm: versionOf('lvm2') };
+  if (more.includes('ceph-common')) return { kernel, ceph: versionOf('ceph-common'), lvm: versionOf('lvm2') };
+  return { kernel, qemu: versionOf('qemu-system-x86') };
 }
 
 /** @param {string} root @param {string} components */

@@ -21,6 +21,7 @@ mount /dev/vdc /mnt
 echo root:1000000:1000000000 | tee /etc/subuid >/etc/subgid
 stty -F /dev/ttyS1 -onlcr -echo
 cd /payload
+[ ! -f prepare ] || bash prepare >/dev/ttyS1 2>&1
 bash "/payload/$command" </dev/null >/dev/ttyS1 2>&1
 echo $? >/dev/ttyS2
 sync

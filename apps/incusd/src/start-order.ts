@@ -58,6 +58,7 @@ import { HttpsListener } from './server/https-listener.js';
 import { DaemonStorageService } from './storage/daemon-storage.service.js';
 import { Patches } from './storage/patches.js';
 import { PoolsReconciler } from './storage/pools.reconciler.js';
+import { HeldVolumes } from './storage/held-volumes.js';
 import { PoolMounts } from './storage/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
 import { VolumeRecovery } from './storage/volume-recovery.js';
@@ -151,6 +152,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(PoolMounts),
     nest.get(PoolsReconciler),
     nest.get(VolumeRecovery),
+    nest.get(HeldVolumes),
     nest.get(DaemonStorageService),
     nest.get(OpenBuckets),
     nest.get(BucketChanges),

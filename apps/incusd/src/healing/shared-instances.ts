@@ -8,6 +8,7 @@ import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { endFormerGuest } from '../replication/core/former-guest.js';
 import { InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { Retries } from '../storage/retries.js';
 import { StoreOf } from '../store.port.js';
 
 /**
@@ -17,6 +18,9 @@ import { StoreOf } from '../store.port.js';
 @Injectable()
 export class SharedInstances {
   private unwatch: (() => void) | undefined;
+  private readonly releases = new Retries<string>((instance, error) =>
+    this.log.error({ err: error, instance }, 'could not release the volume of an instance that has left; retrying'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -36,8 +40,9 @@ export class SharedInstances {
     await this.follow();
   }
 
-  stop(): void {
+  stop(): Promise<void> {
     this.unwatch?.();
+    return this.releases.stop();
   }
 
   /** Resolves when this member is as the database has it. @throws Fault when something may still run here that is another member's */
@@ -92,7 +97,11 @@ export class SharedInstances {
     const spec = this.specs.known(instance);
     // A daemon that was away when the instance left knows nothing of it.
     if ((await driver.recover(spec)) !== undefined) await driver.kill(spec);
-    await this.volumes.release(this.specs.volumeOf(instance));
+    const volume = this.specs.volumeOf(instance);
+    await this.releases.run(volume.key, async () => {
+      const isBack = this.store.readNow((view) => findInstanceById(view, instance.id))?.nodeId === this.thisMember.id;
+      if (!isBack) await this.volumes.release(volume);
+    });
   }
 }
 

@@ -185,6 +185,8 @@ export const NEWER_FEATURES = {
   ociImages: 22,
   witness: 19,
   storageBuckets: 23,
+  // The drivers whose definition says `remote`.
+  sharedStorage: 23,
   // Release 0.1.0 has `io.bus` for other NICs, so only a lookup of the network tells that it is new.
   ovnNicBus: 22,
   // Release 0.1.0 refuses to copy the volume of a different member, which clients migrate while the extension is not announced.

@@ -20,9 +20,11 @@ import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import { COPIED_KEY, withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
 import { StoreOf } from '../store.port.js';
 import { capabilitiesOf } from '../volumes/usable-pool.js';
+import { HeldVolumes } from './held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
 import type { AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
@@ -52,6 +54,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
     @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(HeldVolumes) private readonly held: HeldVolumes,
     @Inject(DependentArrivals) readonly arrivals: DependentArrivals,
     @Inject(DependentRemoval) readonly removal: DependentRemoval,
   ) {}
@@ -177,7 +180,10 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async takeOver(volume: InstanceVolume, formerMember: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
+    // The start tries again if the rest fails, and needs the link.
+    this.link(volume);
     await driver.volumes.undoRestore({ ...spec, member: `${formerMember}` }, refOf(volume));
+    if (isExclusivePool(spec)) await driver.volumes.activate(spec, refOf(volume));
     this.link(volume);
   }
 
@@ -218,7 +224,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       return findStorageVolume(view, { ...key, nodeId: this.mounts.memberId(view) }) ?? getStorageVolume(view, key);
     });
     await this.turns.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
-    await driver.volumes.activate(spec, customRef(volume));
+    await this.held.activate(volume);
     return {
       path: driver.volumes.path(spec, customRef(volume)),
       content: volume.contentType,

@@ -2,16 +2,17 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../config/settings.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { DeviceNodeGuard } from './device-node-guard.js';
-import { ownerOf, refOf } from './volume-names.js';
+import { SharedPool } from './shared-pool.js';
+import { ownerOf, rowOf } from './volume-names.js';
 import { findBucket } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** The pools in the database, as this member sees them. They are cached while the change feed is followed. */
@@ -31,6 +32,10 @@ export class KnownPools {
 
   requireKnownToMembers(config: ConfigMap, before: ConfigMap): void {
     this.peers.gate.requireSettings(before, config);
+  }
+
+  requireDriverKnownToMembers(driver: string): void {
+    if (STORAGE_DRIVERS.get(driver)?.remote === true) this.peers.gate.require('sharedStorage', `create a pool of the driver ${driver}`);
   }
 
   /** @param onChange Called when pools or members may have changed. */
@@ -62,8 +67,9 @@ export class KnownPools {
   specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {
     const path = join(this.settings.paths.storagePools, pool.name);
     const storedVolume = (volume: VolumeRef): VolumeSpec | undefined => this.storedVolume(pool.name, volume);
-    const { deviceNodes } = this;
-    return { name: pool.name, driver: pool.driver, config: pool.config, path, member: `${this.thisMember.id}`, deviceNodes, storedVolume };
+    const { name, driver, config } = pool;
+    const sharing = new SharedPool(name, this.store, this.thisMember, this.peers);
+    return { name, driver, config, path, member: `${this.thisMember.id}`, deviceNodes: this.deviceNodes, storedVolume, sharing };
   }
 
   /** This member's key in the database. */
@@ -78,13 +84,7 @@ export class KnownPools {
       const bucket = owner && this.store.readNow((view) => findBucket(view, this.thisMember.id, { ...owner, pool }));
       return bucket && { type, diskName, config: bucket.config };
     }
-    // On disk the name of an ISO volume has a suffix, with which the name of a different volume may end, too.
-    for (const isDisk of [false, true]) {
-      const owner = ownerOf({ type, diskName }, isDisk);
-      if (owner === undefined) return undefined;
-      const row = this.store.readNow((view) => findStorageVolume(view, { ...owner, pool, type, nodeId: this.thisMember.id }));
-      if (row !== undefined && refOf(row).diskName === diskName) return { type, diskName, content: row.contentType, config: row.config };
-    }
-    return undefined;
+    const row = this.store.readNow((view) => rowOf(view, pool, { type, diskName }, this.thisMember.id));
+    return row && { type, diskName, content: row.contentType, config: row.config };
   }
 }

@@ -31,6 +31,7 @@ export function checkNewPool(mounts: PoolMounts, post: StoragePoolsPost): void {
   if (post.driver === '') throw invalid('No driver provided');
   for (const own of [{}, ...Object.values(post.x_member_config ?? {})]) requireShortLists([post.config, own]);
   mounts.requireKnownToMembers(post.config);
+  mounts.requireDriverKnownToMembers(post.driver);
 }
 
 /** @returns What to store. @throws Fault `invalid` */

@@ -5,6 +5,7 @@ import type { StoragePoolRecord } from '@incus/db/repositories/storage-pools.rep
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
@@ -15,6 +16,8 @@ import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
 /** Interval between attempts to mount an unavailable pool, whose device may come back. */
 const RETRY_MS = 60_000;
+
+const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get(driver)?.remote === true;
 
 /** Mounts this member's pools. A pool that cannot be mounted is unavailable and is retried; the daemon continues without it. */
 @Injectable()
@@ -32,11 +35,14 @@ export class PoolMounts {
     @Log private readonly log: Log,
   ) {}
 
-  /** Mounts every pool. */
+  /** Mounts every pool. Those on the network wait side by side for their servers. */
   async start(): Promise<void> {
     this.known.follow(() => this.forgetUnknown());
     await this.leftovers.sweep();
-    for (const pool of this.known.byName().values()) await this.mount(pool);
+    const pools = [...this.known.byName().values()];
+    const remote = Promise.all(pools.filter(isRemote).map((pool) => this.mount(pool)));
+    for (const pool of pools) if (!isRemote(pool)) await this.mount(pool);
+    await remote;
     this.retryLater();
   }
 
@@ -120,6 +126,11 @@ export class PoolMounts {
   /** Every member has to know the keys that are new in the configuration of a pool or volume. @throws Fault `invalid` */
   requireKnownToMembers(config: ConfigMap, before: ConfigMap = {}): void {
     this.known.requireKnownToMembers(config, before);
+  }
+
+  /** @throws Fault `invalid` while an upgrade is not finished */
+  requireDriverKnownToMembers(driver: string): void {
+    this.known.requireDriverKnownToMembers(driver);
   }
 
   /** This member's key in the database. */

@@ -10,6 +10,7 @@ import { PeerReconcilers } from '../member/peer-reconcilers.js';
 import { ClusteredPools } from './clustered-pools.service.js';
 import { DaemonStorageService } from './daemon-storage.service.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
+import { HeldVolumes } from './held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
 import { InstanceRelinks } from './instance-relinks.service.js';
 import { InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
@@ -141,6 +142,7 @@ const dependents = [
     VolumeFiles,
     VolumeImportService,
     VolumeSnapshotsService,
+    HeldVolumes,
     InstanceLinks,
     InstanceRelinks,
     InstanceVolumesService,
@@ -165,6 +167,7 @@ const dependents = [
     VolumeRecovery,
     VolumeSnapshotsService,
     VolumeTurns,
+    HeldVolumes,
     KnownPools,
     PoolMounts,
     PoolsReconciler,

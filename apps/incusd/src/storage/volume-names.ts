@@ -3,7 +3,9 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
 import {
+  findStorageVolume,
   isVolumeType,
+  type StorageVolumeRecord,
   type VolumeContentType,
   type VolumeKey,
   type VolumeTypeName,
@@ -86,4 +88,17 @@ export const addressOf = ({ pool, type, name }: NamedVolume): readonly string[] 
 export function projectOfVolume(view: View, project: string, type: VolumeTypeName): string {
   if (type === 'image') return DEFAULT_PROJECT;
   return type === 'custom' ? effectiveProject(view, project, 'storage.volumes') : getProject(view, project).name;
+}
+
+/** The row of an instance's or a custom volume. @param nodeId Undefined: of any member. */
+export function rowOf(view: View, pool: string, { type, diskName }: VolumeRef, nodeId?: number): StorageVolumeRecord | undefined {
+  if (type === 'image' || type === 'bucket') return undefined;
+  // On disk the name of an ISO volume has a suffix, with which the name of a different volume may end, too.
+  for (const isDisk of [false, true]) {
+    const owner = ownerOf({ type, diskName }, isDisk);
+    if (owner === undefined) return undefined;
+    const row = findStorageVolume(view, { ...owner, pool, type, nodeId });
+    if (row !== undefined && refOf(row).diskName === diskName) return row;
+  }
+  return undefined;
 }

@@ -82,6 +82,15 @@ export function poolsByMember(view: View): ReadonlyMap<number, ReadonlySet<strin
   return pools;
 }
 
+/** Keys of the members that have created their part of a pool, whatever the state of the whole. */
+export const membersWithPool = (view: View, name: string): number[] =>
+  view
+    .all<{ node: number }>(
+      'SELECT pn.node_id AS node FROM storage_pools_nodes pn JOIN storage_pools p ON p.id = pn.storage_pool_id WHERE pn.state = 1 AND p.name = ?',
+      name,
+    )
+    .map(({ node }) => node);
+
 export interface NewStoragePool {
   readonly name: string;
   readonly driver: string;

@@ -90,6 +90,12 @@ export async function renameStorageVolume(tx: Tx, id: number, name: string): Pro
   await tx.manager.update(storageVolumes, { id }, { name });
 }
 
+/** For a custom volume in a pool that members share: nothing is copied. */
+export function giveVolumeToMember(tx: Tx, id: number, nodeId: number): void {
+  refuseWitness(tx, nodeId, 'storage volumes');
+  tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', nodeId, id);
+}
+
 type VolumePlace = Pick<VolumeKey, 'pool' | 'project' | 'name'>;
 
 /** @throws Fault when the project may not have the custom volume there, with its snapshots and backups */

@@ -59,6 +59,8 @@ export interface DriverKeys {
 export interface PoolCapabilities {
   /** All cluster members see the same volumes. Cannot change after the pool is created. */
   readonly shared: boolean;
+  /** Of a shared pool: only the member that a volume's row names can use it. Default: all members can. */
+  readonly exclusive?: boolean;
   /** Unpacked images stay in the pool, and instances are clones of them. */
   readonly cachesImages: boolean;
   /** The API lists cached images as volumes of the pool. */

@@ -17,3 +17,7 @@ export async function loadStorageDrivers(options: DriverOptions): Promise<Storag
 /** Whether all members see the same volumes in a pool. Works for a pool that is unusable on this host. */
 export const isSharedPool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
   STORAGE_DRIVERS.get(driver)?.capabilities(config).shared === true;
+
+/** Whether a pool is shared, and each of its volumes can be used on one member at a time. */
+export const isExclusivePool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
+  STORAGE_DRIVERS.get(driver)?.capabilities(config).exclusive === true;

@@ -62,18 +62,18 @@ export class TreesWithDisks implements Trees, TreeLimits {
   readonly clonesAtOnce: boolean;
   readonly snapshotsAtomically: boolean;
   readonly areMounts = true;
-  private readonly damaged: DamagedTrees;
+  protected readonly damaged: DamagedTrees;
   /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
   /** The future volume of each staged tree, if known. */
   private readonly planned = new Map<string, VolumeSpec>();
 
   constructor(
-    private readonly pool: PoolSpec,
+    protected readonly pool: PoolSpec,
     private readonly files: FileTrees,
     private readonly disks: DiskTrees,
     private readonly limits: TreeLimits,
-    private readonly onProblem: OnProblem,
+    protected readonly onProblem: OnProblem,
   ) {
     this.damaged = new DamagedTrees(pool, (path) => this.reach(path), onProblem);
     this.clonesAtOnce = files.clonesAtOnce;
@@ -275,7 +275,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     await arrangeDiskPlaces(disksOf(this.pool), disks);
     const onDamage = (path: string, error: unknown): Promise<void> => this.damaged.add(path, error);
     await arrangePlaces(this.pool, new Map([...files, ...emptyPlaces(this.pool, disks)]), { onDamage, onProblem: this.onProblem });
-    for (const place of disks.filter((one) => !inSnapshots(this.pool, one))) {
+    for (const place of disks.filter((one) => !inSnapshots(this.pool, one) && this.isLinkedAtMount(one))) {
       const path = join(this.pool.path, relative(disksOf(this.pool).path, place));
       await this.disks.reach(place).catch((error: unknown) => onDamage(path, error));
     }
@@ -308,6 +308,11 @@ export class TreesWithDisks implements Trees, TreeLimits {
       });
     }
     return hasChanged;
+  }
+
+  /** Whether the disk at a place, which is no snapshot, is linked as soon as the pool is mounted. */
+  protected isLinkedAtMount(_place: string): boolean {
+    return true;
   }
 
   /** Takes back what was done to a disk alone. */

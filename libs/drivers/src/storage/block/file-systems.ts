@@ -12,7 +12,7 @@ import { unmountPlace } from './mounted-places.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { type Rules, settingOf, tooSmall } from '../config/volume-config.js';
 
-/** File systems on block devices: logical volumes and ZFS volumes. */
+/** File systems on block devices: logical volumes, ZFS volumes and RBD images. */
 
 const FILE_SYSTEMS = ['ext4', 'xfs', 'btrfs'] as const;
 export type FileSystem = (typeof FILE_SYSTEMS)[number];
@@ -30,6 +30,8 @@ export const FILE_SYSTEM_TEXTS: KeyTexts = {
 };
 
 const DEFAULT_BYTES = 10 * 1024 ** 3;
+/** `mkfs.xfs` refuses less. */
+export const XFS_BYTES_MIN = 300 * 1024 ** 2;
 
 export const fileSystemOf = (pool: PoolSpec, volume: VolumeSpec | undefined): FileSystem =>
   FILE_SYSTEMS.find((name) => name === settingOf(pool, volume, 'block.filesystem')) ?? 'ext4';

@@ -15,6 +15,27 @@ export interface PoolSpec {
   readonly storedVolume?: (volume: VolumeRef) => VolumeSpec | undefined;
   /** Undefined: device nodes are removed from all content that arrives. See `ContentCheck`. */
   readonly deviceNodes?: DeviceNodePolicy;
+  /** Undefined: no other member uses the pool. */
+  readonly sharing?: PoolSharing;
+}
+
+/** What the cluster knows about a pool that its members share. */
+export interface PoolSharing {
+  /** Whether a different member has created the pool, and still has it. */
+  hasOtherMembers(): boolean;
+  /** Whether the volume's row names a different member. */
+  isElsewhere(volume: VolumeRef): boolean;
+  /**
+   * Asks the majority about a member that has not let go of a volume of this one.
+   * @param member See {@link PoolSpec.member}. @throws Fault unless the volume is still this member's
+   */
+  askAbout(member: string, volume: VolumeRef): Promise<FormerHolder>;
+}
+
+export interface FormerHolder {
+  readonly name: string;
+  /** It will not let go by itself, and must be fenced. */
+  readonly isLost: boolean;
 }
 
 export interface DeviceNodePolicy {

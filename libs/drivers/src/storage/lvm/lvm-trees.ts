@@ -20,6 +20,7 @@ import {
   resizeFileSystem,
   typeOf,
   usedBytesAt,
+  XFS_BYTES_MIN,
 } from '../block/file-systems.js';
 import { isMountPoint, makePlace, mountedType, unmountPlace } from '../block/mounted-places.js';
 import type { TreeLimits } from '../trees/back-end.js';
@@ -51,8 +52,6 @@ import {
 export const EXTENT_BYTES = 4 * 1024 ** 2;
 /** Room for a file system around the disk of a VM. */
 const OVERHEAD = 1.04;
-/** `mkfs.xfs` refuses less. */
-const XFS_BYTES_MIN = 300 * 1024 ** 2;
 
 /**
  * Trees of one pool as logical volumes, each with a file system and mounted on its directory. In a thin pool a clone is a snapshot

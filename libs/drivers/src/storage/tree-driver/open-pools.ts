@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { PoolSpec } from '../contract/specs.js';
+import type { PoolSpec, VolumeRef } from '../contract/specs.js';
 import { FOLDERS, FORMER, makeFolder, STAGING, stagingPath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
@@ -42,6 +42,17 @@ export class OpenPools {
 
   async trees(pool: PoolSpec): Promise<Trees> {
     return (await this.open(pool)).trees;
+  }
+
+  /** See `Trees.locate`. Other pools are not opened for it. */
+  async locate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    if (this.backEnd.showsHeldVolumes === true) await (await this.trees(pool)).locate?.(volume);
+  }
+
+  /** The trees of a pool, in which the volume is located. */
+  async treesWith(pool: PoolSpec, volume: VolumeRef): Promise<Trees> {
+    await this.locate(pool, volume);
+    return this.trees(pool);
   }
 
   /** See `TreeBackEnd.ownRoot`. */

@@ -30,7 +30,9 @@ export class TreeRestores {
   restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void> {
     return this.keepingLimit(pool, snapshot, async () => {
       if (!(await isDirectory(snapshotPath(pool, snapshot)))) throw notFound('Snapshot not found');
-      await this.copyOver(pool, snapshot, { pool, from: snapshot }, signal, 'restore');
+      if ((await this.pools.trees(pool)).rollBack === undefined)
+        await this.copyOver(pool, snapshot, { pool, from: snapshot }, signal, 'restore');
+      else await this.rollBack(pool, snapshot);
     });
   }
 
@@ -65,7 +67,7 @@ export class TreeRestores {
   }
 
   async finish(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    const trees = await this.pools.trees(pool);
+    const trees = await this.pools.treesWith(pool, volume);
     const former = this.formerPath(pool, volume);
     if (this.pools.stranded.has(former))
       throw new Fault('internal', `Volume "${volume.diskName}" was not put back after an interrupted restore`);
@@ -73,6 +75,7 @@ export class TreeRestores {
   }
 
   async undo(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.pools.locate(pool, volume);
     const former = this.formerPath(pool, volume);
     if (!(await exists(former))) return;
     const trees = await this.pools.trees(pool);
@@ -100,14 +103,33 @@ export class TreeRestores {
     else await this.staging.copyLike(pool, target, source, signal, place);
   }
 
+  private async rollBack(pool: PoolSpec, snapshot: SnapshotRef): Promise<void> {
+    const trees = await this.pools.trees(pool);
+    await this.requireFinished(pool, snapshot);
+    await checkChange(trees, pool, snapshot, { action: 'restore' });
+    await this.withFormer(pool, snapshot, async (path) => trees.rollBack?.(snapshotPath(pool, snapshot), path));
+    try {
+      await this.check.admit(pool, snapshot, volumePath(pool, snapshot), 'pool');
+    } catch (error) {
+      await this.undo(pool, snapshot);
+      throw error;
+    }
+  }
+
   private async exchange(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
+    const trees = await this.pools.trees(pool);
+    await trees.carrySettings?.(volumePath(pool, volume), staged);
+    await this.withFormer(pool, volume, (path) => trees.move(staged, path));
+  }
+
+  /** Moves the volume's tree to its former place, and has `fill` put a new one at its path. */
+  private async withFormer(pool: PoolSpec, volume: VolumeRef, fill: (path: string) => Promise<void>): Promise<void> {
     const [former, path] = [this.formerPath(pool, volume), volumePath(pool, volume)];
     const trees = await this.pools.trees(pool);
-    await trees.carrySettings?.(path, staged);
     await this.files.end(path);
     await trees.move(path, former);
     try {
-      await trees.move(staged, path);
+      await fill(path);
       this.replacedAt.set(path, Date.now());
     } catch (error) {
       await trees.move(former, path);
@@ -118,6 +140,7 @@ export class TreeRestores {
   /** Applies the volume's quota and keys to its new tree, which starts without them. */
   private async keepingLimit(pool: PoolSpec, volume: VolumeRef, work: () => Promise<void>): Promise<void> {
     const { limits } = await this.pools.open(pool);
+    await this.pools.locate(pool, volume);
     if (limits === undefined) return work();
     const path = volumePath(pool, volume);
     const bytes = await limits.limitOf(path);
@@ -134,6 +157,7 @@ export class TreeRestores {
 
   /** The former content of an earlier restore may be the only good copy. The next start of the daemon decides which one stays. */
   private async requireFinished(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.pools.locate(pool, volume);
     const former = this.formerPath(pool, volume);
     if (await exists(former)) throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
   }

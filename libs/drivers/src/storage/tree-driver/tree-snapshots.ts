@@ -26,11 +26,12 @@ export class TreeSnapshots implements Snapshots {
 
   async activate(pool: PoolSpec, snapshot: SnapshotRef): Promise<string> {
     const path = snapshotPath(pool, snapshot);
-    await (await this.parts.pools.trees(pool)).reach(path);
+    await (await this.parts.pools.treesWith(pool, snapshot)).reach(path);
     return path;
   }
 
   async list(pool: PoolSpec, volume: VolumeRef): Promise<string[]> {
+    await this.parts.pools.locate(pool, volume);
     return ((await ifPresent(readdir(snapshotsPath(pool, volume)))) ?? []).sort();
   }
 
@@ -39,6 +40,7 @@ export class TreeSnapshots implements Snapshots {
     const { type, diskName } = snapshot;
     const source = given ?? { pool, from: { type, diskName } };
     const target = snapshotPath(pool, snapshot);
+    await pools.locate(pool, snapshot);
     if (await exists(target)) throw alreadyThere('Snapshot', pool, target);
     signal.throwIfAborted();
     const trees = await pools.trees(pool);
@@ -88,6 +90,7 @@ export class TreeSnapshots implements Snapshots {
 
   async rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void> {
     const target = snapshotPath(pool, { ...from, snapshot: newName });
+    await this.parts.pools.locate(pool, from);
     if (await exists(target)) throw alreadyThere('Snapshot', pool, target);
     const trees = await this.parts.pools.trees(pool);
     refuseForeign(`rename snapshot "${from.diskName}/${from.snapshot}"`, await mountsIn([snapshotPath(pool, from)], trees));
@@ -100,7 +103,7 @@ export class TreeSnapshots implements Snapshots {
   }
 
   async delete(pool: PoolSpec, snapshot: SnapshotRef): Promise<void> {
-    const trees = await this.parts.pools.trees(pool);
+    const trees = await this.parts.pools.treesWith(pool, snapshot);
     await this.parts.files.end(snapshotPath(pool, snapshot));
     await trees.discard(snapshotPath(pool, snapshot));
     await removeIfEmpty(snapshotsPath(pool, snapshot));

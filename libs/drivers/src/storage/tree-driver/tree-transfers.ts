@@ -51,7 +51,7 @@ export class TreeTransfers implements Transfers {
     if (this.streams?.type.method === order.type.method) return this.streams.send(pool, from, order);
     await requireNoChildren({ driver: { volumes: this.volumes }, spec: pool }, from);
     if (!('snapshot' in from)) await this.volumes.activate(pool, from);
-    const trees = await this.parts.pools.trees(pool);
+    const trees = await this.parts.pools.treesWith(pool, from);
     for (const snapshot of order.snapshots) {
       const path = snapshotPath(pool, { ...from, snapshot });
       await trees.reach(path);
@@ -73,6 +73,7 @@ export class TreeTransfers implements Transfers {
     if (this.streams?.type.method === order.type.method) return this.streams.receive(pool, volume, order);
     const open = await this.parts.pools.open(pool);
     const { trees } = open;
+    await this.parts.pools.locate(pool, volume);
     const target = order.refresh ? await presentVolume(pool, volume) : freeVolumePath(pool, volume);
     const [staged, built] = [this.parts.pools.stagingPath(pool, 'receive'), this.parts.pools.stagingPath(pool, 'received')];
     const arrived = new Map<string, string>();

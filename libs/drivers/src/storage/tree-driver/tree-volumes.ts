@@ -55,12 +55,13 @@ export class TreeVolumes implements Volumes {
     return volumePath(pool, volume);
   }
 
-  exists(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+  async exists(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+    await this.parts.pools.locate(pool, volume);
     return isDirectory(volumePath(pool, volume));
   }
 
   async list(pool: PoolSpec): Promise<VolumeRef[]> {
-    await this.parts.pools.open(pool);
+    await (await this.parts.pools.trees(pool)).findUnknown?.();
     return (await listVolumes(pool)).filter(({ diskName }) => !isReplicaName(diskName));
   }
 
@@ -130,6 +131,7 @@ export class TreeVolumes implements Volumes {
 
   async update(pool: PoolSpec, volume: VolumeSpec, before: Config): Promise<void> {
     const { limits } = await this.parts.pools.open(pool);
+    await this.parts.pools.locate(pool, volume);
     await limits?.configure?.(volumePath(pool, volume), volume, { ...volume, config: before });
   }
 
@@ -141,13 +143,13 @@ export class TreeVolumes implements Volumes {
   }
 
   async checkForeignObjects(pool: PoolSpec, target: VolumeRef | SnapshotRef, change: PlannedChange): Promise<void> {
-    await checkChange(await this.parts.pools.trees(pool), pool, target, change);
+    await checkChange(await this.parts.pools.treesWith(pool, target), pool, target, change);
   }
 
   async rename(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
     invariant(from.type === to.type, 'a volume keeps its type');
     const target = freeVolumePath(pool, to);
-    const trees = await this.parts.pools.trees(pool);
+    const trees = await this.parts.pools.treesWith(pool, from);
     await checkChange(trees, pool, from, { action: 'rename' });
     await this.endFileServers(pool, from);
     await Undo.run(async (undo) => {
@@ -170,7 +172,7 @@ export class TreeVolumes implements Volumes {
   }
 
   async delete(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    const trees = await this.parts.pools.trees(pool);
+    const trees = await this.parts.pools.treesWith(pool, volume);
     const snapshots = snapshotsPath(pool, volume);
     if (await isDirectory(snapshots)) {
       if ((await readdir(snapshots)).length > 0) throw conflict('Cannot remove a volume that has snapshots');
@@ -197,7 +199,7 @@ export class TreeVolumes implements Volumes {
   }
 
   async openFiles(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<Duplex> {
-    if ('snapshot' in from) await (await this.parts.pools.trees(pool)).reach(snapshotPath(pool, from));
+    if ('snapshot' in from) await (await this.parts.pools.treesWith(pool, from)).reach(snapshotPath(pool, from));
     else await this.activate(pool, from);
     return this.parts.files.open(pool, from);
   }

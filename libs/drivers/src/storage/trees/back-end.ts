@@ -10,6 +10,8 @@ import type { ForeignObject, Trees } from './trees.js';
 /** The part of a storage driver that differs between kinds of storage. `TreeDriver` builds the contracts on it. */
 export interface TreeBackEnd {
   readonly version: string;
+  /** The pool's directory shows only the volumes that this member holds: see `Trees.locate`. */
+  readonly showsHeldVolumes?: boolean;
   /** See `Pools.fillConfig`. */
   fill(pool: PoolSpec): Config;
   /** Creates the file system, dataset or volume group of a new pool. Its directory exists. @returns the configuration to store */

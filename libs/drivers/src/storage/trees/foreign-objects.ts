@@ -7,7 +7,17 @@ import { DEVICES } from '../../disk/disk-file.js';
 import type { PlannedChange } from '../contract/volumes.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import type { ForeignObject, Trees } from './trees.js';
-import { CONTENT_FOLDERS, FOLDERS, MEMBERS, OWN_FOLDERS, snapshotPath, snapshotsPath, STEPS, volumePath } from '../layout/volume-layout.js';
+import {
+  CONTENT_FOLDERS,
+  FOLDERS,
+  HOLDS,
+  MEMBERS,
+  OWN_FOLDERS,
+  snapshotPath,
+  snapshotsPath,
+  STEPS,
+  volumePath,
+} from '../layout/volume-layout.js';
 
 /**
  * Protects the objects of the operator and of other programs in a pool: snapshots, holds, subvolumes, mounts, files.
@@ -38,7 +48,7 @@ export async function checkChange(trees: Trees, pool: PoolSpec, target: VolumeRe
   refuseForeign(`${action} ${what}`, found);
 }
 
-const POOL_ENTRIES: ReadonlySet<string> = new Set([...Object.keys({ ...CONTENT_FOLDERS, ...OWN_FOLDERS }), DEVICES, STEPS, MEMBERS]);
+const POOL_ENTRIES: ReadonlySet<string> = new Set([...Object.keys({ ...CONTENT_FOLDERS, ...OWN_FOLDERS }), DEVICES, STEPS, MEMBERS, HOLDS]);
 
 /** Whether an entry of the images directory was made by this or a stock server. */
 export const isImageEntry = (path: string): boolean => /^[0-9a-f]{64}/.test(basename(path));

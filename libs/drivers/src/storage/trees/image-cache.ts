@@ -53,7 +53,7 @@ export class ImageCache {
   constructor(
     private readonly folder: string,
     private readonly staging: string,
-    private readonly trees: Pick<Trees, 'makeApart' | 'disk' | 'move' | 'seal' | 'discard'>,
+    private readonly trees: Pick<Trees, 'makeApart' | 'disk' | 'move' | 'seal' | 'discard' | 'findImage'>,
     private readonly onProblem: (what: string, error: unknown) => void,
   ) {}
 
@@ -79,6 +79,7 @@ export class ImageCache {
   ): Promise<T> {
     const entry = this.entry(nameOf(image));
     for (;;) {
+      await this.follow(entry, nameOf(image));
       await this.ensure(entry, image, onProgress, signal);
       const outcome = await entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
       // The image was removed between unpacking and use, so it is unpacked again.
@@ -129,6 +130,17 @@ export class ImageCache {
       this.images.set(fingerprint, entry);
     }
     return entry;
+  }
+
+  /** Learns what other members have done with the image. */
+  private async follow(entry: CachedImage, name: string): Promise<void> {
+    if (this.trees.findImage === undefined) return;
+    const lasting = join(this.folder, name);
+    const isAtRest = (): boolean => entry.unpacking === undefined && (entry.path ?? lasting) === lasting;
+    await entry.lock.shared(async () => {
+      const isThere = isAtRest() && (await this.trees.findImage?.(lasting)) === true;
+      if (isAtRest()) entry.path = isThere ? lasting : undefined;
+    });
   }
 
   private async ensure(

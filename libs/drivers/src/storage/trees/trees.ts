@@ -1,5 +1,5 @@
 import type { VolumeDisk } from '../../disk/disk-file.js';
-import type { CopySource, VolumeSpec } from '../contract/specs.js';
+import type { CopySource, VolumeRef, VolumeSpec } from '../contract/specs.js';
 
 /** Trees of a pool whose disks are kept apart from them. */
 export type FileTrees = Omit<Trees, 'disk'>;
@@ -64,6 +64,20 @@ export interface Trees {
   activate?(path: string): Promise<void>;
   /** See `Volumes.deactivate`. Default: the member holds nothing, such as a lock or a mapped device. */
   deactivate?(path: string): Promise<void>;
+  /**
+   * Before the directories of a volume are looked at, in a pool that shows only held volumes: takes the volume if the database gives it
+   * to this member. Otherwise it has no directories afterwards, unless this member is creating it.
+   */
+  locate?(volume: VolumeRef): Promise<void>;
+  /** In such a pool: takes the volumes that the database does not know. */
+  findUnknown?(): Promise<void>;
+  /** Whether an unpacked image is there now, in a pool where other members add and remove them. */
+  findImage?(path: string): Promise<boolean>;
+  /**
+   * Gives the content of a snapshot to its volume, whose tree was just moved to its former place. Default: a clone takes the path.
+   * After a failure, moving the former tree back restores the volume.
+   */
+  rollBack?(snapshot: string, path: string): Promise<void>;
   /** Whether {@link move} renames all snapshots of a volume in one step, so that a crash cannot split them. */
   readonly movesSnapshotsTogether?: boolean;
   /** Whether each tree is a file system that is mounted on its directory. */

@@ -1,0 +1,117 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { findFence } from '@incus/db/repositories/nodes-leases.repository.js';
+import {
+  findVolumeById,
+  giveVolumeToMember,
+  listStorageVolumes,
+  type StorageVolumeRecord,
+} from '@incus/db/repositories/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import type { Commit, Store, View } from '@incus/db/store/store.js';
+import { isExclusivePool } from '@incus/drivers/storage/registry.js';
+import { Log } from '../log.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
+import { DaemonVolumes } from './daemon-storage-volumes.js';
+import { KnownPools } from './known-pools.js';
+import { PoolMounts } from './pool-mounts.js';
+import { Retries } from './retries.js';
+import { refOf } from './volume-names.js';
+import { VolumeTurns } from './volume-turns.js';
+
+/**
+ * Custom volumes in pools where one member at a time can use a volume. The row names that member. It goes to the member whose instance
+ * needs the volume, and the former one lets go when it sees the change.
+ */
+@Injectable()
+export class HeldVolumes {
+  private unwatch: (() => void) | undefined;
+  private readonly releases: Retries<number>;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(KnownPools) private readonly known: KnownPools,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Log log: Log,
+  ) {
+    this.releases = new Retries((id, error) => log.error({ err: error, volume: id }, 'could not release a custom volume; retrying'));
+  }
+
+  start(): void {
+    this.unwatch = this.store.watch((commit) => this.heard(commit), { onGap: () => this.releaseAll() });
+  }
+
+  stop(): Promise<void> {
+    this.unwatch?.();
+    return this.releases.stop();
+  }
+
+  /** Makes a volume usable on this member. @throws Fault `conflict` while a different member uses it */
+  async activate(volume: StorageVolumeRecord): Promise<void> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const former = volume.nodeId === this.thisMember.id || !isExclusivePool(spec) ? undefined : await this.take(volume.id);
+    try {
+      await driver.volumes.activate(spec, refOf(volume));
+    } catch (error) {
+      if (former !== undefined) await this.giveBack(volume.id, former);
+      throw error;
+    }
+  }
+
+  /** @returns the member that had it */
+  private take(id: number): Promise<number | undefined> {
+    return this.store.transaction(async (tx) => {
+      const volume = findVolumeById(tx, id);
+      if (volume === undefined || volume.nodeId === this.thisMember.id) return undefined;
+      requireIdle(tx, volume);
+      giveVolumeToMember(tx, id, this.thisMember.id);
+      return volume.nodeId;
+    });
+  }
+
+  private giveBack(id: number, member: number): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      if (findVolumeById(tx, id)?.nodeId === this.thisMember.id && findFence(tx, member) === undefined) giveVolumeToMember(tx, id, member);
+    });
+  }
+
+  private heard({ changes }: Commit): void {
+    for (const { table, before, after } of changes) {
+      const hasLeft =
+        table === 'storage_volumes' && before?.['node_id'] === this.thisMember.id && after?.['node_id'] !== this.thisMember.id;
+      if (hasLeft && after !== undefined) this.release(this.store.readNow((view) => findVolumeById(view, Number(after['id']))));
+    }
+  }
+
+  private releaseAll(): void {
+    for (const pool of [...this.known.byName().values()].filter(isExclusivePool))
+      for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name)))
+        if (volume.nodeId !== this.thisMember.id) this.release(volume);
+  }
+
+  private release(volume: StorageVolumeRecord | undefined): void {
+    const pool = this.known.byName().get(volume?.pool ?? '');
+    // The daemon's own directories stay, and the other member gives the row back.
+    if (volume?.type !== 'custom' || pool === undefined || !isExclusivePool(pool) || this.daemonVolumes.uses(volume)) return;
+    void this.releases.run(volume.id, async () => {
+      if (!this.mounts.isUsable(volume.pool)) return;
+      const { driver, spec } = this.mounts.usable(volume.pool);
+      await this.turns.run(volume, () => driver.volumes.deactivate(spec, refOf(volume)), { urgent: 'attach' });
+    });
+  }
+}
+
+/** The instances of a fenced member have stopped, whatever their rows say. */
+function requireIdle(view: View, volume: StorageVolumeRecord): void {
+  if (volume.nodeId === undefined || findFence(view, volume.nodeId) !== undefined) return;
+  const user = attachmentsOf(view, volume).find((one) => one.instance.nodeId === volume.nodeId && isOfRunning(one));
+  if (user === undefined) return;
+  throw conflict(
+    `Volume ${quote(volume.name)} is in use by instance ${quote(user.instance.name)} on ${quote(volume.location)}, and one member at a time can use it. Stop that instance, or use a cephfs pool`,
+  );
+}

@@ -1,0 +1,66 @@
+import { Fault } from '@incus/base/fault.js';
+import type { ProcessResult } from '../../host/process.js';
+import { run } from '../programs/programs.js';
+
+export type CephProgram = 'ceph' | 'rados' | 'rbd';
+
+export interface CephOptions {
+  /** Default: a minute. */
+  readonly limitMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** For commands whose time grows with the volume. Each of their requests to Ceph still has its limit. */
+export const LONG_MS = 24 * 3600 * 1000;
+const LIMIT_MS = 60_000;
+/** Without these a client waits five minutes for a monitor, and for an OSD for ever. */
+const REQUEST_LIMITS = ['--client-mount-timeout=10', '--rados-mon-op-timeout=20', '--rados-osd-op-timeout=20'];
+const SILENCE = /\(110\)|errno 110|timed out/i;
+
+/** Runs Ceph's tools as one user of one cluster. No call waits without limit. */
+export class CephClient {
+  /** @param cluster Empty: `ceph`. @param user Without `client.`. Empty: `admin`. */
+  constructor(
+    readonly cluster: string,
+    readonly user: string,
+  ) {
+    this.cluster ||= 'ceph';
+    this.user ||= 'admin';
+  }
+
+  /** @throws Fault `unavailable` when Ceph does not answer; never for another exit code */
+  async run(program: CephProgram, args: readonly string[], { limitMs = LIMIT_MS, signal }: CephOptions = {}): Promise<ProcessResult> {
+    const argv = [program, ...args, `--cluster=${this.cluster}`, `--id=${this.user}`, ...REQUEST_LIMITS] as const;
+    const late = new AbortController();
+    let timer: NodeJS.Timeout | undefined;
+    // A program that waits in the kernel outlives its SIGKILL, so its end is not awaited.
+    const silence = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, limitMs, undefined)));
+    const running = run(argv, { signal: signal === undefined ? late.signal : AbortSignal.any([late.signal, signal]) });
+    const result = await Promise.race([running, silence]).finally(() => clearTimeout(timer));
+    if (result === undefined) late.abort();
+    else if (result.exitCode === 0 || !SILENCE.test(result.stderr)) return result;
+    throw new Fault(
+      'unavailable',
+      `Ceph cluster "${this.cluster}" did not answer "${program} ${args.join(' ')}" in time. See "ceph status"`,
+    );
+  }
+
+  /** @throws Fault with the tool's own words */
+  async ok(program: CephProgram, args: readonly string[], options?: CephOptions): Promise<string> {
+    return succeeded(program, args, await this.run(program, args, options));
+  }
+
+  async json<T>(program: CephProgram, args: readonly string[], options?: CephOptions): Promise<T> {
+    return JSON.parse(await this.ok(program, [...args, '--format=json'], options)) as T;
+  }
+}
+
+/** @returns the output @throws Fault unless the command succeeded */
+export function succeeded(program: string, args: readonly string[], { exitCode, stdout, stderr }: ProcessResult): string {
+  if (exitCode === 0) return stdout;
+  // The lines of the library's log come before the tool's message.
+  const lines = stderr.split('\n').filter((line) => line.trim() !== '');
+  const own = lines.filter((line) => !/^\d{4}-\d\d-\d\dT/.test(line));
+  const said = (own.length > 0 ? own : lines).join('; ').slice(-1000);
+  throw new Fault('internal', `Failed to run "${program} ${args.join(' ')}": ${said || `exit status ${exitCode}`}`);
+}
