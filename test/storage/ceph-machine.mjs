@@ -63,5 +63,9 @@ async function fill(payload, { clientFolder }) {
 async function loadFixture() {
   const outfile = join(root, '.build/storage', `ceph-${process.pid}.mjs`);
   await build({ entryPoints: [join(root, 'test/harness/ceph.ts')], outfile, bundle: true, platform: 'node', format: 'esm' });
-  return import(outfile).finally(() => rm(outfile));
+  try {
+    return await import(outfile);
+  } finally {
+    await rm(outfile);
+  }
 }
