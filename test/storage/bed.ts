@@ -8,6 +8,8 @@ import { dirDriver } from '@incus/drivers/storage/dir/dir.driver.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { btrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
+import { cephfsDriver } from '@incus/drivers/storage/cephfs/cephfs.driver.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { lvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
 import { zfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
@@ -19,6 +21,8 @@ export interface Kind {
   readonly config: Readonly<Record<string, string>>;
   /** Directories have no limits. */
   readonly hasLimits: boolean;
+  /** Keys that differ between pools. */
+  readonly configOf?: (pool: string) => Readonly<Record<string, string>>;
 }
 
 const MIB = 1024 ** 2;
@@ -29,6 +33,7 @@ const NOTE_AT = 8 * MIB;
 export const KINDS: Readonly<Record<string, Kind>> = {
   dir: { driver: 'dir', config: {}, hasLimits: false },
   btrfs: { driver: 'btrfs', config: { size: POOL_SIZE }, hasLimits: true },
+  cephfs: { driver: 'cephfs', config: {}, configOf: (pool) => ({ source: `suite/pools/${pool}` }), hasLimits: false },
   zfs: { driver: 'zfs', config: { size: POOL_SIZE }, hasLimits: true },
   lvm: { driver: 'lvm', config: { size: POOL_SIZE }, hasLimits: true },
   // Nothing is shared there: a snapshot of a virtual machine takes 500 MiB beside its disk.
@@ -58,6 +63,8 @@ export async function makeDriver(name: string, sidecar: string): Promise<TreeDri
   const clock = { nowMs: () => Date.now(), sleep: (ms: number) => delay(ms) };
   const options = { clock, copier: [sidecar, 'copy'] as const, sidecar, onProblem };
   if (name === 'dir') return dirDriver({ ...options, spares: { countMax: 0, quietMs: 0 } });
+  // It lacks only `replicas`, which none of its cases uses.
+  if (name === 'cephfs') return cephfsDriver('', options) as StorageDriver as TreeDriver;
   const known = versions.get(name);
   const driver =
     (known === undefined ? undefined : FOR_VERSION[name]?.(known, options)) ?? (await STORAGE_DRIVERS.get(name)?.load(options));
@@ -84,7 +91,7 @@ export class Bed {
     const path = join(place.folder, 'storage-pools', name);
     const rows = new Map<string, VolumeSpec>();
     const storedVolume = ({ diskName }: VolumeRef): VolumeSpec | undefined => rows.get(diskName);
-    const asked = { name, driver: kind.driver, config: { ...kind.config, ...config }, path, storedVolume };
+    const asked = { name, driver: kind.driver, config: { ...kind.config, ...kind.configOf?.(name), ...config }, path, storedVolume };
     driver.pools.validate(asked.config);
     const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
     return new Bed(kind, place, driver, { ...filled, config: await driver.pools.create(filled) }, rows);

@@ -188,6 +188,7 @@ async function prepare(
 
 async function checksContent(bed: Bed, method: string, way: Way): Promise<void> {
   for (const volume of [CUSTOM, CONTAINER]) {
+    if (volume === CONTAINER && bed.driver.definition.capabilities(bed.pool.config).onlyFileVolumes === true) return;
     const trip = await prepare(bed, volume, plantNodes);
     const directories = await way(trip);
     if (directories.length === 0 && volume === CONTAINER) return;

@@ -69,13 +69,14 @@ const SUBJECTS: readonly { readonly what: string; readonly volume: VolumeSpec }[
   { what: 'a virtual machine', volume: { type: 'virtual-machine', diskName: 'v', config: { size: '16MiB', 'size.state': '16MiB' } } },
 ];
 
-/** Each step with each kind of volume. */
-export const CRASHES = SUBJECTS.flatMap(({ what, volume }) =>
+/** Each step with one kind of volume. */
+export const crashesOf = ({ what, volume }: (typeof SUBJECTS)[number]) =>
   Object.entries(STEPS).map(([name, step]) => ({
     name: `killed at any moment: ${name} ${what}`,
     run: (bed: Bed): Promise<void> => crashEverywhere(bed, step, volume),
-  })),
-);
+  }));
+
+export const CRASHES = SUBJECTS.flatMap(crashesOf);
 
 /** How often the machine starts again, too. */
 const REBOOT_EVERY = 4;

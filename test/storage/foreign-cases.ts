@@ -76,6 +76,7 @@ async function unknownSnapshots(bed: Bed): Promise<void> {
   const place = join(path, 'custom-snapshots/default_v/manual');
   const creation = {
     dir: `mkdir ${place}`,
+    cephfs: `mkdir ${bed.pathOf(volume, '.snap/manual')}`,
     btrfs: `btrfs subvolume snapshot -r ${bed.pathOf(volume)} ${place}`,
     zfs: `zfs snapshot ${name}/custom/default_v@snapshot-manual`,
     lvm: `lvcreate --snapshot --name custom_default_v-manual ${bed.driver.definition.capabilities(bed.pool.config).cachesImages ? '' : '--size 4m'} ${name}/custom_default_v`,

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Bed, KINDS, type Place } from './bed.js';
 import { CAPTURE_CASES } from './capture-cases.js';
+import { CEPHFS_CASES } from './cephfs-cases.js';
 import { CONTENT_CASES } from './content-cases.js';
 import { CRASHES } from './crashes.js';
 import { DAMAGE_CASES } from './damage-cases.js';
@@ -81,7 +82,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
     ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
     const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
-    for (const one of cases.filter((candidate) => new RegExp(match).test(candidate.name))) {
+    for (const one of (name === 'cephfs' ? CEPHFS_CASES : cases).filter((candidate) => new RegExp(match).test(candidate.name))) {
       const passed = await tell(one.name, async () => {
         await one.run(bed);
         await bed.empty();

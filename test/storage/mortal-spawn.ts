@@ -17,6 +17,7 @@ const lives = new AsyncLocalStorage<Life>();
 const LOOKING = new Set(['list', 'get', 'version']);
 const CHANGING = new Set([
   ...['btrfs', 'zfs', 'zpool', 'lvcreate', 'lvremove', 'lvrename', 'lvchange', 'lvextend', 'lvreduce', 'mkfs.ext4', 'resize2fs', 'tune2fs'],
+  ...['mkdir', 'rmdir', 'install', 'mv', 'ln', 'setfattr'],
   ...['mount', 'umount', 'sync', 'cp', 'rm', 'tar', 'chattr', 'incus-sidecar', 'blkdiscard'],
 ]);
 

@@ -20,6 +20,8 @@ import { parseArgs } from 'node:util';
 import { ensurePackages, stockIncus, TEST_PACKAGES, VIRTUAL_MACHINE_PACKAGES } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { bundleSuite } from './bundle.mjs';
+import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
+import { addCephfs } from './cephfs-servers.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 import { machineImage } from './machine-image.mjs';
 import {
@@ -46,7 +48,7 @@ const NOTED = join(import.meta.dirname, 'passed.generated.json');
 /** Under emulation, on a busy machine. */
 const LIMIT_MS = 3 * 3600 * 1000;
 /** @type {Record<string, string[]>} */
-const MODULES = { btrfs: ['btrfs'], zfs: ['zfs'], lvm: ['dm-mod', 'dm-thin-pool'], 'lvm-thick': ['dm-mod'] };
+const MODULES = { btrfs: ['btrfs'], zfs: ['zfs'], lvm: ['dm-mod', 'dm-thin-pool'], 'lvm-thick': ['dm-mod'], cephfs: ['ceph'] };
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -92,6 +94,9 @@ if (values.exchange) {
   );
 }
 
+const needsCeph = kinds.includes('cephfs');
+if (needsCeph) await enterOwnNetwork();
+const image = needsCeph ? 'shared' : 'storage';
 const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
 /** @type {string[]} */
 const failed = [];
@@ -100,8 +105,9 @@ const passed = new Map();
 try {
   await fill(payload);
   /** @type {Versions} */
-  const versions = JSON.parse(await readFile(join(await machineImage(), 'versions.json'), 'utf8'));
-  const outcome = await runInMachine({ ...LEAN, payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS }, (line) => {
+  const versions = JSON.parse(await readFile(join(await machineImage(image), 'versions.json'), 'utf8'));
+  /** @param {string} line */
+  const onLine = (line) => {
     if (!line.startsWith('{"kind"')) return console.log(line);
     /** @type {{ kind: string, name?: string, seconds?: number, error?: string, isEnd?: boolean }} */
     const { kind, name, seconds, error, isEnd } = JSON.parse(line);
@@ -112,7 +118,15 @@ try {
     console.log(`${error === undefined ? 'passed' : 'FAILED'}  ${kind}: ${name} (${seconds} s)${error === undefined ? '' : `\n${error}`}`);
     if (error === undefined) passed.set(kind, (passed.get(kind) ?? 0) + 1);
     else failed.push(kind);
-  });
+  };
+  const machine = { ...LEAN, image, payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS };
+  const outcome = await (needsCeph
+    ? withCephOutside(async (outside) => {
+        if (kinds.includes('cephfs')) await addCephfs(outside.ceph, 'suite');
+        await outside.fill(payload);
+        return runInMachine({ ...machine, hardware: [...LEAN.hardware, ...outside.hardware] }, onLine);
+      })
+    : runInMachine(machine, onLine));
   if (outcome.status !== 0) {
     console.log(outcome.console.slice(-4000));
     throw new Error(`The machine ended ${outcome.status === undefined ? 'before the suite did' : `with status ${outcome.status}`}`);

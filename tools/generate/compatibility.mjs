@@ -83,7 +83,9 @@ ${readFileSync(join(import.meta.dirname, 'data/compatibility-notes.md'), 'utf8')
 
 ${table(
   ['Pools', 'Linux', 'Tools'],
-  Object.entries(testedPools).map(([kind, { kernel, zfs, lvm }]) => [`\`${kind}\``, kernel, kind === 'zfs' ? `ZFS ${zfs}` : `LVM ${lvm}`]),
+  Object.entries(testedPools)
+    .filter(([kind]) => kind !== 'cephfs')
+    .map(([kind, { kernel, zfs, lvm }]) => [`\`${kind}\``, kernel, kind === 'zfs' ? `ZFS ${zfs}` : `LVM ${lvm}`]),
 )}
 
 ## All API methods

@@ -61,9 +61,15 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Ceph RBD, CephFS, Ceph object storage and clustered LVM. If their tools are not installed, the status is 400',
+    feature: 'Ceph RBD, Ceph object storage and clustered LVM. If their tools are not installed, the status is 400',
     instead: 'Use [a different driver](storage.md). For shared storage, use [`dir.shared`](clusters.md#healing)',
     messages: ['storage driver'],
+  },
+  {
+    area: 'Storage',
+    feature: '`storage.images_volume` and `storage.backups_volume` on [CephFS](cephfs.md); changing the files of its snapshots',
+    instead: 'Use a volume in a different pool',
+    messages: ["the server's images and backups", 'changing the files of a CephFS snapshot'],
   },
   {
     area: 'Storage',

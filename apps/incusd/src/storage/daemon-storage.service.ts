@@ -1,7 +1,7 @@
 import { chmod, chown, lstat, mkdir, readdir, readlink, rename, rm, symlink, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
+import { Fault, faultFrom, messageOf, notImplemented } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -215,6 +215,10 @@ export class DaemonStorageService {
       if (listVolumeSnapshots(view, volume.id).length > 0)
         throw new Fault('internal', 'Storage volumes for use by Incus itself cannot have snapshots');
     });
+    // The daemon reads these directories itself, and would hang with the pool's servers.
+    const { driver, spec } = this.mounts.usable(pool);
+    if (driver.definition.capabilities(spec.config).onlyFileVolumes === true)
+      throw notImplemented(`the server's images and backups in a pool of driver ${spec.driver}`);
     let content: string[];
     try {
       content = await contentOf(this.pathOf(target));

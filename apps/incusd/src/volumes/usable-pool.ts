@@ -1,6 +1,7 @@
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { PoolCapabilities, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
+import { sourcePath } from '@incus/drivers/storage/layout/volume-layout.js';
 
 /** A pool that can be used on this member right now. */
 export interface UsablePool {
@@ -14,6 +15,8 @@ export const capabilitiesOf = ({ driver, spec }: UsablePool): PoolCapabilities =
 export async function copySource(source: UsablePool, from: VolumeRef | SnapshotRef, target: UsablePool): Promise<CopySource> {
   if (source.driver !== target.driver) await requireNoChildren(source, from);
   if (!('snapshot' in from)) await source.driver.volumes.activate(source.spec, from);
-  if ('snapshot' in from && source.spec.path !== target.spec.path) await source.driver.snapshots.activate(source.spec, from);
-  return { pool: source.spec, from };
+  const plain = { pool: source.spec, from };
+  if (!('snapshot' in from) || source.spec.path === target.spec.path) return plain;
+  const path = await source.driver.snapshots.activate(source.spec, from);
+  return path === sourcePath(plain) ? plain : { ...plain, path };
 }

@@ -61,6 +61,8 @@ export interface PoolCapabilities {
   readonly shared: boolean;
   /** Of a shared pool: only the member that a volume's row names can use it. Default: all members can. */
   readonly exclusive?: boolean;
+  /** The pool holds only custom filesystem volumes, and the daemon keeps none of its own files there. */
+  readonly onlyFileVolumes?: boolean;
   /** Unpacked images stay in the pool, and instances are clones of them. */
   readonly cachesImages: boolean;
   /** The API lists cached images as volumes of the pool. */

@@ -1,4 +1,5 @@
 import { BTRFS } from './btrfs/btrfs.driver.js';
+import { CEPHFS } from './cephfs/cephfs.driver.js';
 import type { PoolSpec } from './contract/specs.js';
 import { DIR } from './dir/dir.driver.js';
 import type { DriverOptions, StorageDriver, StorageDriverDefinition } from './driver.js';
@@ -6,7 +7,7 @@ import { LVM } from './lvm/lvm.driver.js';
 import { ZFS } from './zfs/zfs.driver.js';
 
 /** Every storage driver by its name, in the order in which the API and `incus admin doctor` list them. */
-export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS].map((one) => [one.name, one]));
+export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS, CEPHFS].map((one) => [one.name, one]));
 
 /** The drivers that are usable on this host. */
 export async function loadStorageDrivers(options: DriverOptions): Promise<StorageDriver[]> {

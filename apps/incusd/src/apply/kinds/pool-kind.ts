@@ -21,7 +21,7 @@ import { editOf, wantedConfig } from '../core/differences.js';
 import { deleted, edited, type Found, type Kind, type Outcome, posted, requireSame, requireSameOnMembers } from '../core/kind.js';
 import type { Scene } from '../core/scene.js';
 
-const FILLED = /^(source|size|zfs\.pool_name|lvm\.(vg_name|thinpool_name))$/;
+const FILLED = /^(source|size|cephfs\.(path|cluster_name|user\.name|osd_pg_num)|zfs\.pool_name|lvm\.(vg_name|thinpool_name))$/;
 
 @Injectable()
 export class PoolKind implements Kind {

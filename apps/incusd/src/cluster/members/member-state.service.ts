@@ -26,10 +26,18 @@ export class MemberStateService {
     // The router forwards requests to the named member, which may have been renamed since.
     if (node.id !== this.thisMember.id) throw new Fault('unavailable', `This server is not member ${JSON.stringify(name)}`);
     const usable = this.mounts.names.filter((pool) => this.mounts.isUsable(pool));
-    const states = await Promise.all(
-      usable.map(async (pool): Promise<[string, StoragePoolState]> => [pool, await this.pools.resources(pool)]),
-    );
-    return { sysinfo: await systemInfo(), storage_pools: Object.fromEntries(states) };
+    const states = await Promise.all(usable.map((pool) => this.poolState(pool)));
+    return { sysinfo: await systemInfo(), storage_pools: Object.fromEntries(states.flat()) };
+  }
+
+  /** Empty for a pool whose servers do not answer. */
+  private async poolState(pool: string): Promise<[string, StoragePoolState][]> {
+    try {
+      return [[pool, await this.pools.resources(pool)]];
+    } catch (error) {
+      if (error instanceof Fault && error.kind === 'unavailable') return [];
+      throw error;
+    }
   }
 }
 

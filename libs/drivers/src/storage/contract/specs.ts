@@ -79,6 +79,8 @@ export interface VolumeSpec extends VolumeRef {
 export interface CopySource {
   readonly pool: PoolSpec;
   readonly from: VolumeRef | SnapshotRef;
+  /** The directory of a snapshot that is not where the common layout has it. */
+  readonly path?: string;
 }
 
 /** Writes the content of a new volume or snapshot into an empty directory, and creates its disk. The result is hidden until it is complete. */

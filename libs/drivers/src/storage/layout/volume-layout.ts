@@ -110,7 +110,7 @@ export function snapshotPath(pool: PoolSpec, snapshot: SnapshotRef): string {
 
 /** Of a volume or a snapshot, also in a pool of another driver: the layout is the same. */
 export const sourcePath = (source: CopySource): string =>
-  'snapshot' in source.from ? snapshotPath(source.pool, source.from) : volumePath(source.pool, source.from);
+  source.path ?? ('snapshot' in source.from ? snapshotPath(source.pool, source.from) : volumePath(source.pool, source.from));
 
 /** A temporary path for an incomplete tree. @param ownRoot See `TreeBackEnd.ownRoot`. */
 export const stagingPath = (ownRoot: string, kind: string): string => join(ownRoot, STAGING, `${kind}-${randomBytes(8).toString('hex')}`);
@@ -137,9 +137,19 @@ export function closeVolume(path: string, volume: VolumeSpec): void {
     chmodSync(path, volume.type === 'bucket' ? 0o711 : 0o100);
     return;
   }
-  const number = (key: string, radix: number): number => Number.parseInt(volume.config[key] ?? '0', radix) || 0;
-  chownSync(path, number('initial.uid', 10), number('initial.gid', 10));
-  chmodSync(path, (volume.config['initial.mode'] ?? '') === '' ? 0o711 : number('initial.mode', 8));
+  const { uid, gid, mode } = initialOwner(volume);
+  chownSync(path, uid, gid);
+  chmodSync(path, mode);
+}
+
+/** Owner and mode of the directory of a new custom volume. */
+export function initialOwner({ config }: VolumeSpec): { readonly uid: number; readonly gid: number; readonly mode: number } {
+  const number = (key: string, radix: number): number => Number.parseInt(config[key] ?? '0', radix) || 0;
+  return {
+    uid: number('initial.uid', 10),
+    gid: number('initial.gid', 10),
+    mode: config['initial.mode'] ? number('initial.mode', 8) : 0o711,
+  };
 }
 
 /** See `Volumes.prepare`. */

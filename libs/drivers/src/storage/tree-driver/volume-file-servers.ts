@@ -13,8 +13,7 @@ export class VolumeFileServers {
   /** @param sidecar Path of the native helper. */
   constructor(private readonly sidecar: string) {}
 
-  async open(pool: PoolSpec, from: VolumeRef | SnapshotRef): Promise<Duplex> {
-    const path = sourcePath({ pool, from });
+  async open(pool: PoolSpec, from: VolumeRef | SnapshotRef, path = sourcePath({ pool, from })): Promise<Duplex> {
     const server = await startFileServer(this.sidecar, { path, restriction: 'snapshot' in from ? 'read-only' : 'no-set-id' });
     this.servers.set(server, path);
     // A failure reaches the client through the stream.
