@@ -59,6 +59,7 @@ import { DaemonStorageService } from './storage/daemon-storage.service.js';
 import { Patches } from './storage/patches.js';
 import { PoolsReconciler } from './storage/pools.reconciler.js';
 import { HeldVolumes } from './storage/held-volumes.js';
+import { RemoteVolumesReconciler } from './storage/remote-volumes.reconciler.js';
 import { PoolMounts } from './storage/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
 import { VolumeRecovery } from './storage/volume-recovery.js';
@@ -153,6 +154,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(PoolsReconciler),
     nest.get(VolumeRecovery),
     nest.get(HeldVolumes),
+    nest.get(RemoteVolumesReconciler),
     nest.get(DaemonStorageService),
     nest.get(OpenBuckets),
     nest.get(BucketChanges),

@@ -59,6 +59,8 @@ export interface Settings {
   readonly debug: boolean;
   /** Run on fake drivers: no root, no containers, everything else real. */
   readonly fake: boolean;
+  /** With `fake`: also a driver `cephfs`, whose `source` is a directory of this host. */
+  readonly fakesCephfs?: boolean;
   /** Served at /ui/. */
   readonly webInterface: Pages;
   /** Served at /documentation/. */
@@ -133,6 +135,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     verbose: flags.verbose ?? false,
     debug: flags.debug ?? false,
     fake: isFake,
+    ...(environment['INCUS_FAKE_CEPHFS'] === '1' ? { fakesCephfs: true } : {}),
     webInterface: pagesOf(environment['INCUS_UI'], join(home, 'apps/console/dist/site')),
     documentation: pagesOf(environment['INCUS_DOCUMENTATION'], join(home, 'apps/incusd/dist/manual')),
     agentPath: environment['INCUS_AGENT_PATH'] ? resolve(environment['INCUS_AGENT_PATH']) : '',

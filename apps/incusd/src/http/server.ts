@@ -139,7 +139,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     const node = options.router?.targetOf(request.method, request.url, request.caller);
     if (node === undefined || options.router === undefined) {
       options.auditor?.begun(request);
-      return undefined;
+      return options.router?.takeVolume(request.method, request.url, request.caller);
     }
     if (isRemembered(request) && options.router.isSilent(node)) return undefined;
     void reply.hijack();

@@ -7,6 +7,7 @@ import { splitSnapshotName } from '@incus/api/values/names.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
 import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findRemoteVolume, remoteDriverOf, type RemoteVolume } from '@incus/db/repositories/remote-volumes.js';
 import { membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -20,6 +21,7 @@ import { MemberClient } from './member-client.js';
 import { checkTarget } from './member-targets.js';
 import type { ThisMember } from './this-member.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
+import { takeFromOffline } from './volume-holders.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
 import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 
@@ -45,6 +47,16 @@ function ownerOfBucket(view: View, project: string, pool: string, name: string):
   const [bucket, ...others] = listBuckets(view, { pool, project: effectiveProject(view, project, 'storage.buckets'), name });
   if (others.length > 0) throw conflict('Storage bucket found on more than one cluster member. Please target a specific member');
   return typeof bucket?.nodeId === 'number' ? findNodeById(view, bucket.nodeId) : undefined;
+}
+
+/** @param path From `volumes` on. */
+function remoteVolumeOf(view: View, project: string, pool: string, [, type, name]: readonly string[]): RemoteVolume | undefined {
+  if (type !== 'custom' || !name || remoteDriverOf(view, pool) === undefined) return undefined;
+  return findRemoteVolume(view, {
+    pool,
+    project: effectiveProject(view, project, 'storage.volumes'),
+    name: splitSnapshotName(name).parent,
+  });
 }
 
 /**
@@ -88,6 +100,9 @@ export class MemberRouter {
       if (collection === 'cluster' && name === 'members' && rest[1] === 'state') return findNode(view, rest[0] ?? '');
       const target = searchParams.get('target') ?? '';
       const isVolume = collection === 'storage-pools' && rest[0] === 'volumes' && rest[2] !== undefined;
+      const remote = isVolume ? remoteVolumeOf(view, caller.project, name ?? '', rest) : undefined;
+      if (remote !== undefined && target !== '' && findNode(view, target) === undefined) throw notFound('Cluster member not found');
+      if (remote !== undefined) return this.holderOf(view, method, remote, rest.slice(3));
       if (target === '' && isVolume) return this.ownerOfVolume(view, method, caller.project, name ?? '', rest);
       const isBucket = collection === 'storage-pools' && rest[0] === 'buckets' && Boolean(rest[1]);
       if (target === '' && isBucket) return ownerOfBucket(view, caller.project, name ?? '', rest[1] ?? '');
@@ -105,6 +120,31 @@ export class MemberRouter {
     if (objects !== undefined && node === undefined && this.thisMember.isWitness && isTrusted(caller))
       return serverForWitness(nodesNow(this.store), (server) => this.isServing(server));
     return node === undefined || node.id === this.thisMember.id ? undefined : node;
+  }
+
+  /**
+   * Before this member answers a request itself: takes the custom volume that it needs, in a remote pool, from an offline holder.
+   * @returns Undefined if there is nothing to wait for.
+   */
+  takeVolume(method: string, url: string, caller: Caller): Promise<void> | undefined {
+    if (!url.startsWith('/1.0/storage-pools/') || !this.thisMember.isClustered || !isTrusted(caller)) return undefined;
+    const [pool = '', ...rest] = (url.split('?')[0] ?? '').split('/').slice(3).map(decoded);
+    if (rest[0] !== 'volumes' || (isReading(method) && rest[3] !== 'files')) return undefined;
+    const volume = this.store.readNow((view) => remoteVolumeOf(view, caller.project, pool, rest));
+    const holder = volume && this.store.readNow((view) => findNodeById(view, volume.nodeId ?? 0));
+    if (volume === undefined || holder === undefined || !this.isOffline(holder)) return undefined;
+    return this.store.transaction(async (tx) => takeFromOffline(tx, volume, this.thisMember.id));
+  }
+
+  /** One member makes all changes to a custom volume in a remote pool, whatever the target. @returns Undefined while it is offline. */
+  private holderOf(view: View, method: string, volume: RemoteVolume, more: readonly string[]): NodeRecord | undefined {
+    const holder = findNodeById(view, volume.nodeId ?? 0);
+    return holder === undefined || (method === 'GET' && more.length === 0) || this.isOffline(holder) ? undefined : holder;
+  }
+
+  /** A member that restarts is waited for. */
+  private isOffline(node: NodeRecord): boolean {
+    return node.id !== this.thisMember.id && this.isSilent(node) && !this.failureDetector.isExpected(node.identity?.member ?? '');
   }
 
   /** Alone it has nobody to ask, but what is meant for another member it must not do itself. @throws Fault `not-found` */

@@ -112,6 +112,6 @@ function requireIdle(view: View, volume: StorageVolumeRecord): void {
   const user = attachmentsOf(view, volume).find((one) => one.instance.nodeId === volume.nodeId && isOfRunning(one));
   if (user === undefined) return;
   throw conflict(
-    `Volume ${quote(volume.name)} is in use by instance ${quote(user.instance.name)} on ${quote(volume.location)}, and one member at a time can use it. Stop that instance, or use a cephfs pool`,
+    `Volume ${quote(volume.name)} is in use by instance ${quote(user.instance.name)} on ${quote(user.instance.location)}, and one member at a time can use it. Stop that instance, or use a cephfs pool`,
   );
 }

@@ -21,6 +21,7 @@ import type { NamedVolume } from './volume-names.js';
 import { VolumeOfPath } from './volume-of-path.js';
 import { VolumeMoveService } from './volume-move.service.js';
 import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
+import { RemoteVolumeCopies } from './volume-migration/remote-volume-copies.js';
 
 @Controller('1.0/storage-pools/:pool/volumes')
 export class StorageVolumesController {
@@ -33,6 +34,7 @@ export class StorageVolumesController {
     @Inject(VolumeCopyService) private readonly copies: VolumeCopyService,
     @Inject(VolumeMoveService) private readonly moves: VolumeMoveService,
     @Inject(MemberVolumeCopies) private readonly members: MemberVolumeCopies,
+    @Inject(RemoteVolumeCopies) private readonly remote: RemoteVolumeCopies,
   ) {}
 
   @Get()
@@ -127,9 +129,14 @@ export class StorageVolumesController {
     }
     const decoded = decode(StorageVolumesPostSchema, await readJson(request));
     const post = type === undefined ? decoded : { ...decoded, type };
-    if (post.source.type === 'migration') return accepted(await this.sinks.begin(caller, pool, post));
-    if (post.source.name !== '')
-      return accepted((await this.members.copy(caller, pool, post)) ?? (await this.copies.copy(caller, pool, post)));
+    if (post.source.type === 'migration') {
+      await this.remote.requireHeldHere(caller, pool, post);
+      return accepted(await this.sinks.begin(caller, pool, post));
+    }
+    if (post.source.name !== '') {
+      const elsewhere = (await this.remote.passOn(caller, pool, post)) ?? (await this.members.copy(caller, pool, post));
+      return accepted(elsewhere ?? (await this.copies.copy(caller, pool, post)));
+    }
     await this.volumes.create(caller, pool, post);
     return sync();
   }

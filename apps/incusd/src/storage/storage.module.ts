@@ -1,4 +1,5 @@
 import { Global, Module } from '@nestjs/common';
+import { CEPHFS } from '@incus/drivers/storage/cephfs/cephfs.driver.js';
 import { FakeStorageDriver } from '@incus/drivers/storage/fake/fake.driver.js';
 import { loadStorageDrivers } from '@incus/drivers/storage/registry.js';
 import { systemClock } from '../clock.js';
@@ -64,13 +65,15 @@ import { DependentRemoval } from './dependents/dependent-removal.js';
 import { DependentRestores } from './dependents/dependent-restores.js';
 import { DependentSnapshots } from './dependents/dependent-snapshots.js';
 import { DependentTurns } from './dependents/dependent-turns.js';
+import { RemoteVolumesReconciler } from './remote-volumes.reconciler.js';
+import { RemoteVolumeCopies } from './volume-migration/remote-volume-copies.js';
 import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
   inject: [Settings.token, Log.token],
-  useFactory: async ({ fake, paths }: Settings, log: Log): Promise<StorageDrivers> => {
-    if (fake) return new StorageDrivers([new FakeStorageDriver()]);
+  useFactory: async ({ fake, fakesCephfs, paths }: Settings, log: Log): Promise<StorageDrivers> => {
+    if (fake) return new StorageDrivers([new FakeStorageDriver(), ...(fakesCephfs ? [new FakeStorageDriver(CEPHFS)] : [])]);
     const { sidecar } = paths;
     const copier = [sidecar, 'copy'] as const;
     const onProblem = (what: string, error: unknown): void => log.error({ err: error }, what);
@@ -135,6 +138,7 @@ const dependents = [
     VolumeSourceService,
     VolumeSinkService,
     MemberVolumeCopies,
+    RemoteVolumeCopies,
     Patches,
     VolumeBackupsService,
     VolumeBackupKind,
@@ -143,6 +147,7 @@ const dependents = [
     VolumeImportService,
     VolumeSnapshotsService,
     HeldVolumes,
+    RemoteVolumesReconciler,
     InstanceLinks,
     InstanceRelinks,
     InstanceVolumesService,
@@ -168,6 +173,7 @@ const dependents = [
     VolumeSnapshotsService,
     VolumeTurns,
     HeldVolumes,
+    RemoteVolumesReconciler,
     KnownPools,
     PoolMounts,
     PoolsReconciler,

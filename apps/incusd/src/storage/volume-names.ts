@@ -98,7 +98,9 @@ export function rowOf(view: View, pool: string, { type, diskName }: VolumeRef, n
     const owner = ownerOf({ type, diskName }, isDisk);
     if (owner === undefined) return undefined;
     const row = findStorageVolume(view, { ...owner, pool, type, nodeId });
-    if (row !== undefined && refOf(row).diskName === diskName) return row;
+    // The lookup finds a custom volume in a remote pool whichever member holds it.
+    const isOfOther = nodeId !== undefined && (row?.nodeId ?? nodeId) !== nodeId;
+    if (row !== undefined && !isOfOther && refOf(row).diskName === diskName) return row;
   }
   return undefined;
 }

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -61,7 +62,8 @@ export class VolumeRebuildService {
   private checked(view: View, caller: Caller, named: NamedVolume): StorageVolumeRecord {
     const memberId = this.mounts.memberId(view);
     const volume = findVolume(view, memberId, caller.project, named);
-    if ((volume.nodeId ?? memberId) !== memberId) throw invalid(`The volume is on cluster member ${quote(volume.location)}`);
+    if ((volume.nodeId ?? memberId) !== memberId)
+      throw invalid(`The volume is on cluster member ${quote(findNodeById(view, volume.nodeId ?? 0)?.name ?? '')}`);
     if (volume.contentType === 'iso') throw invalid('ISO volumes cannot be rebuilt');
     if (this.daemonVolumes.uses(volume)) throw invalid('Volume is used by Incus itself and cannot be rebuilt');
     if (listVolumeSnapshots(view, volume.id).length > 0) throw invalid('Cannot rebuild custom volume with snapshots');

@@ -25,6 +25,9 @@ export interface StoragePoolPut {
 
 export type StoragePoolState = ResourcesStoragePool;
 
+/** Drivers whose pools are on the network. Their volumes have no location, and a name exists once in the cluster. */
+export const REMOTE_DRIVERS: readonly string[] = ['ceph', 'cephfs', 'cephobject', 'lvmcluster'];
+
 /** Keys whose value differs between cluster members. */
 export const MEMBER_POOL_KEYS: ReadonlySet<string> = new Set([
   'size',

@@ -6,6 +6,7 @@ import type { Tx, View } from '../store/store.js';
 import { isWitness, refuseWitness, WITNESS_ROLE_NUMBER } from './witnesses.js';
 import { replicasOn } from './replicas.repository.js';
 import { renameInReplication } from './replication-names.js';
+import { IS_REMOTE } from './storage-volume-rows.js';
 import { listBuckets } from './storage-bucket-rows.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
@@ -311,7 +312,8 @@ export function isNodeInUse(view: View, id: number): string | undefined {
   const has = (sql: string): boolean => view.get(sql, id) !== undefined;
   if (has('SELECT 1 FROM instances WHERE node_id = ?')) return 'instances';
   if (has(ONLY_ON_NODE)) return 'images';
-  if (has('SELECT 1 FROM storage_volumes WHERE type = 2 AND node_id = ?')) return 'custom volumes';
+  const volumes = 'storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id';
+  if (has(`SELECT 1 FROM ${volumes} WHERE v.type = 2 AND v.node_id = ? AND NOT ${IS_REMOTE}`)) return 'custom volumes';
   if (listBuckets(view, { nodeId: id }).length > 0) return 'storage buckets';
   if (replicasOn(view, id).some(({ state }) => state !== 'copy')) return UNSAVED_DATA;
   return undefined;

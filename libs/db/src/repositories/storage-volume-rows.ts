@@ -1,5 +1,6 @@
 /** Reads of single volumes. They are apart from the writes because admission, which those call, needs them. */
 import { notFound } from '@incus/base/fault.js';
+import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { View } from '../store/store.js';
 import { configJson, parseConfig } from './config-rows.js';
@@ -25,7 +26,7 @@ export interface StorageVolumeRecord {
   readonly config: ConfigMap;
   /** Member that has it; empty when all have. */
   readonly location: string;
-  /** Key of that member. */
+  /** Key of that member. In a remote pool, of the holder: see `remote-volumes.ts`. */
   readonly nodeId: number | undefined;
 }
 
@@ -37,8 +38,12 @@ interface Row extends Omit<StorageVolumeRecord, 'type' | 'contentType' | 'config
   readonly config: string;
 }
 
+/** A condition on the pool `sp`. */
+export const IS_REMOTE = `sp.driver IN (${REMOTE_DRIVERS.map((driver) => `'${driver}'`).join(', ')})`;
+
 const SELECT = `SELECT v.id, sp.name AS pool, pr.name AS project, v.name, v.type, v.content_type, v.description, v.creation_date,
-  v.node_id, IFNULL(n.name, '') AS location, ${configJson('storage_volumes_config', 'storage_volume_id', 'v.id')} AS config
+  v.node_id, IIF(${IS_REMOTE}, '', IFNULL(n.name, '')) AS location,
+  ${configJson('storage_volumes_config', 'storage_volume_id', 'v.id')} AS config
   FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
   LEFT JOIN nodes n ON n.id = v.node_id`;
 
@@ -70,14 +75,14 @@ export interface VolumeKey {
   readonly project: string;
   readonly type: VolumeTypeName;
   readonly name: string;
-  /** The member that has it: of one name each may have its own in its share of a pool. Undefined: whichever. */
+  /** The member that has it: each may have its own of one name. Undefined: whichever. All have the custom volumes of a remote pool. */
   readonly nodeId?: number | undefined;
 }
 
 export function findStorageVolume(view: View, key: VolumeKey): StorageVolumeRecord | undefined {
   const row = view.get<Row>(
     `${SELECT} WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ?
-     AND (? IS NULL OR v.node_id IS NULL OR v.node_id = ?) ORDER BY v.id`,
+     AND (? IS NULL OR v.node_id IS NULL OR v.node_id = ? OR (v.type = 2 AND ${IS_REMOTE})) ORDER BY v.id`,
     key.pool,
     key.project,
     TYPES.indexOf(key.type),
@@ -88,12 +93,12 @@ export function findStorageVolume(view: View, key: VolumeKey): StorageVolumeReco
   return row === undefined ? undefined : record(row);
 }
 
-/** Keys of the members that have a volume of this name: on pools that are not shared there may be several. */
+/** Keys of the members that have a volume of this name: on pools that are not shared there may be several, in a remote pool none. */
 export const membersOfVolume = (view: View, key: VolumeKey): number[] =>
   view
     .all<{ node_id: number }>(
       `SELECT v.node_id FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
-       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL`,
+       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_REMOTE}`,
       key.pool,
       key.project,
       TYPES.indexOf(key.type),

@@ -13,6 +13,7 @@ import {
   type NodeRecord,
   UNSAVED_DATA,
 } from '@incus/db/repositories/nodes.repository.js';
+import { bequeathRemoteVolumes } from '@incus/db/repositories/remote-volumes.js';
 import type { Store } from '@incus/db/store/store.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { isWitness } from '@incus/db/repositories/witnesses.js';
@@ -73,6 +74,7 @@ export class MemberRemoval {
     const key = randomBytes(8).toString('hex');
     const { settings, inherited } = await this.store.transaction(async (tx) => {
       const inherited = await inheritCopies(tx, node, { at: leftAt, key });
+      bequeathRemoteVolumes(tx, node.id, this.thisMember.id);
       const before = settingsOfMember(tx, node);
       if (node.identity !== undefined) rememberFormerNode(tx, { ...node.identity, name, reason: 'removed', leftAt });
       deleteNode(tx, node.id);

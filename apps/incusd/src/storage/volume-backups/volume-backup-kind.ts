@@ -55,6 +55,10 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
     return volumePlace(volume);
   }
 
+  changesMember({ location }: StorageVolumeRecord): boolean {
+    return location === '';
+  }
+
   shown({ pool, project, name }: StorageVolumeRecord): string {
     return `${pool}/${project}/${name}`;
   }

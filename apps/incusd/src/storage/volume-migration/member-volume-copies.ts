@@ -5,8 +5,9 @@ import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/s
 import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { volumeBackups } from '@incus/db/repositories/backups.repository.js';
-import { findNode, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { findNode, findNodeById, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findRemoteVolume } from '@incus/db/repositories/remote-volumes.js';
 import { findVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import {
   customVolumeUsers,
@@ -87,6 +88,11 @@ export class MemberVolumeCopies {
   private find(view: View, caller: Caller, project: string, { pool, name }: NamedVolume, location: string): Source | undefined {
     demandVolumeFiles(view, caller, project, pool, name);
     const key = { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name } as const;
+    const holder = findRemoteVolume(view, key);
+    if (holder !== undefined) {
+      const node = holder.nodeId === this.thisMember.id ? undefined : findNodeById(view, holder.nodeId ?? 0);
+      return node && { volume: holder, node };
+    }
     const isNamed = location !== '' && location !== 'none';
     const nodeId = isNamed ? findNode(view, location)?.id : undefined;
     if (isNamed && nodeId === undefined) throw notFound('Cluster member not found');

@@ -38,6 +38,8 @@ export interface BackupKind<O extends BackupOwner = BackupOwner> {
   /** As it is now. @throws Fault `not-found` */
   owner(view: View, ownerId: number): O;
   place(owner: O): BackupPlace;
+  /** Whether the owner goes to a different member without its backups. Their records then stay although their files are missing. */
+  changesMember?(owner: O): boolean;
   /** For people: `default/web1`. */
   shown(owner: O): string;
   /** The owner's address below `/1.0`, segments unescaped. */

@@ -18,6 +18,7 @@ interface Found {
   readonly place: BackupPlace;
   /** For people: `default/web1/backup0`. */
   readonly shown: string;
+  readonly mayBeElsewhere: boolean;
 }
 
 /** Removes leftovers of a crash at the start, and expired backups then and once an hour. */
@@ -85,7 +86,8 @@ export class BackupSweeper {
   }
 
   /** A file that cannot be examined keeps its backup, and does not stop the sweep of the others. */
-  private async hasNoFile({ place, backup, shown }: Found): Promise<boolean> {
+  private async hasNoFile({ place, backup, shown, mayBeElsewhere }: Found): Promise<boolean> {
+    if (mayBeElsewhere) return false;
     try {
       return !(await this.files.exists(place, backup.name));
     } catch (error) {
@@ -101,7 +103,8 @@ export class BackupSweeper {
         .filter(isWanted)
         .map((backup) => {
           const owner = kind.owner(view, backup.ownerId);
-          return { kind, backup, place: kind.place(owner), shown: `${kind.shown(owner)}/${backup.name}` };
+          const mayBeElsewhere = kind.changesMember?.(owner) === true;
+          return { kind, backup, mayBeElsewhere, place: kind.place(owner), shown: `${kind.shown(owner)}/${backup.name}` };
         }),
     );
   }

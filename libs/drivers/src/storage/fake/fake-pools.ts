@@ -4,16 +4,20 @@ import { conflict } from '@incus/base/fault.js';
 import { validatePoolConfig } from '../config/volume-config.js';
 import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
-import { DIR } from '../dir/dir.driver.js';
+import type { StorageDriverDefinition } from '../driver.js';
 import { FOLDERS } from '../layout/volume-layout.js';
 import type { FakeSteps } from './fake-steps.js';
 import { exists } from './fake-trees.js';
 
 export class FakePools implements Pools {
-  constructor(private readonly steps: FakeSteps) {}
+  constructor(
+    private readonly steps: FakeSteps,
+    private readonly definition: StorageDriverDefinition,
+  ) {}
 
   validate(config: Config): void {
-    validatePoolConfig(config, DIR.poolKeys.rules);
+    // The source of a fake is always a directory of this host.
+    validatePoolConfig({ ...config, source: '' }, this.definition.poolKeys.rules);
   }
 
   fillConfig(pool: PoolSpec): Config {
@@ -24,7 +28,7 @@ export class FakePools implements Pools {
     await this.steps.run('createPool');
     if (await exists(pool.path)) throw conflict(`Storage pool directory "${pool.path}" already exists`);
     // A link stands in for the bind mount.
-    if (DIR.capabilities(pool.config).shared) await symlink(pool.config['source'] ?? '', pool.path);
+    if (this.definition.capabilities(pool.config).shared) await symlink(pool.config['source'] ?? '', pool.path);
     await this.makeFolders(pool).catch(async (error: unknown) => {
       await rm(pool.path, { recursive: true, force: true });
       throw error;

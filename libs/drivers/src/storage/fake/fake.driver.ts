@@ -1,6 +1,6 @@
 import type { Fault } from '@incus/base/fault.js';
 import { DIR } from '../dir/dir.driver.js';
-import type { StorageDriver } from '../driver.js';
+import type { StorageDriver, StorageDriverDefinition } from '../driver.js';
 import { FakeImages } from './fake-images.js';
 import { FakePools } from './fake-pools.js';
 import { FakeSnapshots } from './fake-snapshots.js';
@@ -11,13 +11,17 @@ import { FakeVolumes } from './fake-volumes.js';
 /** Replaces the `dir` driver without root. It has the same name, keys and paths, but sets no owners and mounts nothing. */
 export class FakeStorageDriver implements StorageDriver {
   private readonly steps = new FakeSteps();
-  readonly definition = DIR;
   readonly version = '1';
-  readonly pools = new FakePools(this.steps);
+  readonly pools: FakePools;
   readonly volumes = new FakeVolumes(this.steps);
   readonly snapshots = new FakeSnapshots(this.steps);
   readonly images = new FakeImages(this.steps);
   readonly transfers = new FakeTransfers(this.steps);
+
+  /** @param definition A different driver to stand in for. */
+  constructor(readonly definition: StorageDriverDefinition = DIR) {
+    this.pools = new FakePools(this.steps, definition);
+  }
 
   /** The next call of this step fails. Several calls queue up. */
   failNext(step: FakeStep, fault: Fault): void {
