@@ -14,6 +14,7 @@ import { lvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
 import { zfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
+import { isKilled } from './mortal-spawn.js';
 
 /** A kind of pool that passes the suite: a driver, and how its pools are made. */
 export interface Kind {
@@ -59,7 +60,8 @@ const versions = new Map<string, string>();
 
 /** @throws where this machine lacks the tools */
 export async function makeDriver(name: string, sidecar: string): Promise<TreeDriver> {
-  const onProblem = (what: string, error: unknown): void => console.error(what, error);
+  // The time limits of a killed driver still run out.
+  const onProblem = (what: string, error: unknown): void => void (isKilled() || console.error(what, error));
   const clock = { nowMs: () => Date.now(), sleep: (ms: number) => delay(ms) };
   const options = { clock, copier: [sidecar, 'copy'] as const, sidecar, onProblem };
   if (name === 'dir') return dirDriver({ ...options, spares: { countMax: 0, quietMs: 0 } });

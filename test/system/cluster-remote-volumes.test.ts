@@ -45,12 +45,15 @@ test('any member copies and refreshes it', () => {
   volume(1, 'delete', 'fs', 'copy');
 }, 60_000);
 
-test('an instance on any member attaches it', () => {
+test('an instance on any member attaches it, and is evacuated with it', () => {
   cluster.importImage('tiny');
   cluster.ok(1, 'init', 'tiny', 'c', '--storage=local', '--target=m1', '--quiet');
   volume(2, 'attach', 'fs', 'data', 'c', '/data');
   cluster.ok(2, 'start', 'c');
+  cluster.ok(2, 'cluster', 'evacuate', 'm1', '--force');
+  expect(cluster.table(2, 'nsL')).toEqual([expect.stringMatching(/^c,RUNNING,m[23]$/)]);
   cluster.ok(2, 'delete', 'c', '--force');
+  cluster.ok(2, 'cluster', 'restore', 'm1', '--force');
 }, 60_000);
 
 test('volumes stay usable while their member is offline, and outlive its removal', async () => {

@@ -37,7 +37,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Devices',
-    feature: 'Disks with a `ceph:` or `cephfs:` source',
+    feature: 'Disks with a `ceph:` source',
     instead: 'Mount the file system on the host, and share that directory',
     messages: ['disk source'],
   },
@@ -49,7 +49,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'VMs',
-    feature: '`io.bus=9p` together with `raw.idmap`, or for a subdirectory of a volume or of a restricted path',
+    feature: '`io.bus=9p` together with `raw.idmap`, for a `cephfs:` source, or for a subdirectory of a volume or of a restricted path',
     instead: 'Share the directory with virtiofs',
     messages: ['io.bus=9p'],
   },

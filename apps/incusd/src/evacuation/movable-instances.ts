@@ -31,7 +31,8 @@ import { RemoteInstances } from '../instances/listing/remote-instances.service.j
 import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 import { withReplicas } from './replicated-wish.js';
-import { dependentDisks, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { dependentDisks, isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -116,7 +117,7 @@ export class MovableInstances {
       name: record.name,
       location: record.location,
       policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
-      bound: boundDevice(devices),
+      bound: boundDevice(view, devices),
       isRunning,
       canMoveLive:
         isRunning &&
@@ -144,14 +145,15 @@ export class MovableInstances {
 const UP: ReadonlySet<number> = new Set([StatusCode.Running, StatusCode.Ready, StatusCode.Frozen]);
 
 /** The first device that exists on this member only, in the contract's order of looking. */
-function boundDevice(devices: DevicesMap): string | undefined {
+function boundDevice(view: View, devices: DevicesMap): string | undefined {
   const name = Object.keys(devices)
     .sort()
-    .find((device) => !canFollow(devices[device] ?? {}));
+    .find((device) => !canFollow(view, devices[device] ?? {}));
   return name === undefined ? undefined : `its device ${JSON.stringify(name)} is bound to the member`;
 }
 
-function canFollow(device: Readonly<Record<string, string>>): boolean {
+function canFollow(view: View, device: Readonly<Record<string, string>>): boolean {
+  if (isCephfsDisk(device) || (device['type'] === 'disk' && remoteDriverOf(view, device['pool'] ?? '') !== undefined)) return true;
   if (device['type'] === 'none' || isTmpfsDisk(device) || (device['type'] === 'disk' && isFalse(device['attached']))) return true;
   if (device['type'] === 'disk')
     return device['path'] === '/' || device['source'] === 'cloud-init:config' || device['source'] === 'agent:config';

@@ -8,7 +8,7 @@ import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hard
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
-import { isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 
 /*
  * Everything that a member of an older release would ignore, refuse or misread, each with the schema version of the release that
@@ -50,6 +50,9 @@ const newerDisks: Uses = ({ devices }) =>
     const isVolume = disk['type'] === 'disk' && Boolean(disk['pool']) && Boolean(disk['source']);
     return Object.keys(disk).flatMap((option) => (isVolume && option.startsWith('initial.') ? [`${option} of disk ${quote(name)}`] : []));
   });
+
+const cephfsDisks: Uses = ({ devices }) =>
+  Object.entries(devices).flatMap(([name, disk]) => (isCephfsDisk(disk) ? [`a CephFS source for disk ${quote(name)}`] : []));
 
 /** The other kinds of NICs had these options before. */
 const staticAddressing: Uses = ({ devices }) =>
@@ -157,6 +160,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('disk', 'wwn'), 19],
   [deviceOption('proxy', 'connect.nic'), 22],
   [newerDisks, 22],
+  [cephfsDisks, 23],
   [deviceOption('disk', 'dependent'), 22],
   [key('btrfs.create_options'), 22],
   ...['block.create_options', 'btrfs.compression'].flatMap((name) => [

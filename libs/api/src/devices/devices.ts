@@ -128,3 +128,7 @@ export const isDependentDisk = ({ type, pool, source, dependent }: Readonly<Conf
 
 export const dependentDisks = (devices: Readonly<DevicesMap>): [string, ConfigMap][] =>
   Object.entries(devices).filter(([, device]) => isDependentDisk(device));
+
+/** A disk whose source is a directory of a CephFS, without a pool. */
+export const isCephfsDisk = ({ type, pool, source }: Readonly<Record<string, string>>): boolean =>
+  type === 'disk' && !pool && source?.startsWith('cephfs:') === true;

@@ -261,6 +261,8 @@ export function allowedDiskParent(restrictions: ConfigMap, source: string): stri
   if (!isRestrictedProject(restrictions)) return '';
   const parents = listed(restrictions, 'restricted.devices.disk.paths');
   if (parents.length === 0) return '';
+  // Such as `cephfs:FILESYSTEM/PATH`, which is below no directory of the host.
+  if (!source.startsWith('/')) return undefined;
   const wanted = cleanPath(source);
   return parents.map(cleanPath).find((parent) => wanted === parent || wanted.startsWith(parent === '/' ? '/' : `${parent}/`));
 }

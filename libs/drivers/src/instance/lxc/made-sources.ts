@@ -6,6 +6,7 @@ import { ifPresent } from '../../host/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
 import { unmountBelow } from '../../host/mount.js';
 import { run, runOk } from '../../host/process.js';
+import { mountCephfs } from '../../storage/cephfs/kernel-mount.js';
 import { nodeMountOf, withShadows } from '../spec/device-node.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode, Subdirectory } from '../spec/made-source.js';
@@ -31,7 +32,8 @@ export class MadeSources {
     };
     if (made.kind === 'tmpfs') return mountTmpfs(this.sidecarPath, mount, made).catch(fail);
     if (made.kind === 'part') await createMissing(made).catch(fail);
-    if (made.kind === 'filesystem') await mkdir(source, { recursive: true });
+    if (made.kind !== 'part') await mkdir(source, { recursive: true });
+    if (made.kind === 'cephfs') return mountCephfs(made, source).catch(fail);
     const result = await run(
       made.kind === 'part'
         ? [this.sidecarPath, 'stage', made.directory, made.path, source, ...(made.withMounts === true ? ['recursive'] : [])]

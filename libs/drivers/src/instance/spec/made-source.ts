@@ -1,3 +1,4 @@
+import type { CephfsMount } from '../../storage/cephfs/kernel-mount.js';
 import type { IdRange } from './id-range.js';
 
 /** A device node that the driver creates, regardless of what the host has at its path. */
@@ -49,10 +50,16 @@ export interface Tmpfs {
   readonly over?: ContainerRoot;
 }
 
+/** A directory of a CephFS that is in no pool. */
+export interface CephfsDirectory extends CephfsMount {
+  readonly kind: 'cephfs';
+}
+
 /** The source of a mount that the driver creates on the host for one instance. */
 export type MadeSource =
   | ({ readonly kind: 'node' } & DeviceNode)
   | Subdirectory
   | Tmpfs
+  | CephfsDirectory
   /** The file system on a block device of the host. */
   | { readonly kind: 'filesystem'; readonly blockDevice: string; readonly readonly: boolean };

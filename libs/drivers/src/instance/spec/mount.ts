@@ -1,5 +1,5 @@
 import type { IdRange } from './id-range.js';
-import type { MadeSource, Subdirectory } from './made-source.js';
+import type { CephfsDirectory, MadeSource, Subdirectory } from './made-source.js';
 
 /** A path of the host that appears in the instance. Everything is resolved: no pool names, no relative sources. */
 export interface HostPathSpec {
@@ -26,7 +26,7 @@ export interface MountSpec extends HostPathSpec {
 /** A directory that is shared with a VM. */
 export interface ShareSpec extends HostPathSpec {
   /** Set when the driver has to create `source` first. */
-  readonly made?: Subdirectory;
+  readonly made?: Subdirectory | CephfsDirectory;
   /** Default: virtiofs if the host has it, else 9p. */
   readonly bus?: '9p' | 'virtiofs';
   /** The cache mode of virtiofs. Default: the guest caches everything for a second. */

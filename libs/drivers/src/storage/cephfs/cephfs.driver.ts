@@ -1,3 +1,4 @@
+import type { Probes } from '../../host/host-check.js';
 import { hasModule } from '../../host/module-check.js';
 import type { Images } from '../contract/images.js';
 import type { Pools } from '../contract/pools.js';
@@ -31,7 +32,8 @@ export const CEPHFS: StorageDriverDefinition = {
   volumeKeys: { rules: {}, texts: {} },
   capabilities: () => ({ shared: true, onlyFileVolumes: true, cachesImages: false, listsImages: false }),
   requires: { tools: TOOLS, quote: "'", module: 'ceph' },
-  probes: (use) => (use.isUsed || use.isAvailable ? { cephfs: () => probeDriver(use, TOOLS, ['ceph', 'CEPH_FS', 'CephFS pools']) } : {}),
+  probes: (use): Probes =>
+    use.isUsed || use.isAvailable ? { cephfs: () => probeDriver(use, TOOLS, ['ceph', 'CEPH_FS', 'CephFS pools']) } : {},
   load: async (options) => {
     const version = /^ceph version (\S+)/.exec((await runIfInstalled(['rbd', '--version'], options.onProblem))?.stdout ?? '')?.[1];
     if (version === undefined || (await runIfInstalled(['setfattr', '--version'], options.onProblem)) === undefined) return undefined;

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import { mountPointsBelow } from '../../host/mount.js';
-import { outputOf, runBounded } from './bounded-programs.js';
+import { type Argv, outputOf, runBounded } from './bounded-programs.js';
 import type { CephfsPlace } from './cephfs-keys.js';
 
 export interface CephfsMount extends CephfsPlace {
@@ -15,11 +15,8 @@ export interface CephfsMount extends CephfsPlace {
 const WAIT_SECONDS = 15;
 const LIMIT_MS = 30_000;
 
-/**
- * `mount.ceph` finds the monitors and the user's key itself, and puts the key into the kernel's keyring: the daemon never sees it.
- * @throws Fault `not-found` for a missing directory, `unavailable` when Ceph does not answer
- */
-export async function mountCephfs({ cluster, user, fileSystem, path, isCached = false }: CephfsMount, target: string): Promise<void> {
+/** `mount.ceph` finds the monitors and the user's key itself, and puts the key into the kernel's keyring: the daemon never sees it. */
+export function mountCommand({ cluster, user, fileSystem, path, isCached = false }: CephfsMount, target: string): Argv {
   const options = [
     ...[`name=${user}`, `mds_namespace=${fileSystem}`, 'ms_mode=prefer-crc', `mount_timeout=${WAIT_SECONDS}`],
     // Ceph evicts a client that was cut off for five minutes. Without this its mount stays dead.
@@ -27,7 +24,13 @@ export async function mountCephfs({ cluster, user, fileSystem, path, isCached = 
     ...(cluster === 'ceph' ? [] : [`conf=/etc/ceph/${cluster}.conf`]),
     ...(isCached ? ['fsc'] : []),
   ];
-  const { exitCode, stdout, stderr } = await runBounded(['mount.ceph', `:${path}`, target, '-n', '-o', options.join(',')], LIMIT_MS);
+  return ['mount.ceph', `:${path}`, target, '-n', '-o', options.join(',')];
+}
+
+/** @throws Fault `not-found` for a missing directory, `unavailable` when Ceph does not answer */
+export async function mountCephfs(mount: CephfsMount, target: string): Promise<void> {
+  const { cluster, user, fileSystem, path } = mount;
+  const { exitCode, stdout, stderr } = await runBounded(mountCommand(mount, target), LIMIT_MS);
   if (exitCode === 0) return;
   const said = `${stderr}\n${stdout}`.trim().split('\n').at(-1) ?? '';
   const kind = /^mount error 2 /.test(said) ? 'not-found' : /timed out|no mds server/i.test(said) ? 'unavailable' : 'internal';

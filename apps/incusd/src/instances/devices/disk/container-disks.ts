@@ -11,7 +11,7 @@ import { statSource } from '../host/stat-source.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 import type { DiskSources } from './disk-sources.js';
 import { limitsOf } from './io-limits.js';
-import { isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { chosenOwnership, rootOwnership } from './initial-ownership.js';
 
 /** Turns the disk devices of a container into mounts, I/O limits and delegated datasets. */
@@ -69,6 +69,8 @@ export class ContainerDisks {
       options: [...(device['raw.mount.options'] ?? '').split(','), device['propagation'] ?? ''].filter((option) => option !== ''),
     };
     if (isTmpfsDisk(device)) return { ...common, ...this.sources.tmpfs(spec, name, device), isFile: false, idmapped: false };
+    if (isCephfsDisk(device))
+      return { ...common, ...this.sources.cephfs(spec, name, device), isFile: false, idmapped: isTrue(device['shift']) };
     const { path, isUnmapped = false, ...source } = await this.sourceOf(spec, name, device);
     const found = await statSource(name, path);
     const isCreated = source.made?.kind === 'part' && source.made.missing !== undefined;
@@ -103,7 +105,7 @@ export class ContainerDisks {
       const missing = isDiskRequired(device) ? { ...rootOwnership(stored), ...chosenOwnership(device, stored) } : undefined;
       return { path: join(path, ...inside), isUnmapped, ...this.sources.part(instance, name, path, inside.join('/'), missing) };
     }
-    if (source.startsWith('ceph:') || source.startsWith('cephfs:') || source.startsWith('cloud-init:') || source.startsWith('agent:')) {
+    if (source.startsWith('ceph:') || source.startsWith('cloud-init:') || source.startsWith('agent:')) {
       throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device "${name}")`);
     }
     if (!source.startsWith('/')) throw invalid(`Invalid source "${source}" of disk "${name}"`);

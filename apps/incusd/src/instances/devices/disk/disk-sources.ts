@@ -6,11 +6,13 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { MadeSource, Ownership, Subdirectory, Tmpfs } from '@incus/drivers/instance/spec/made-source.js';
+import type { CephfsDirectory, MadeSource, Ownership, Subdirectory, Tmpfs } from '@incus/drivers/instance/spec/made-source.js';
 import { instanceKey } from '../../../access/qualified-names.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { chosenOwnership, rootOwnership } from './initial-ownership.js';
+import { cephName } from '@incus/drivers/storage/ceph/ceph-keys.js';
+import { cephfsPlace, parsePlace } from '@incus/drivers/storage/cephfs/cephfs-keys.js';
 
 type Instance = Pick<InstanceRecord, 'project' | 'name'>;
 
@@ -57,6 +59,20 @@ export class DiskSources {
       ...(device['source'] === 'tmpfs-overlay:' ? { over: { rootfsPath, idmap } } : {}),
     };
     return { source: this.pathOf(spec, name), made };
+  }
+
+  /** @throws Fault `invalid` for an invalid name, or a source that the project does not allow */
+  cephfs(instance: Instance, name: string, device: Readonly<ConfigMap>): Made<CephfsDirectory> {
+    this.confined(instance, name, device);
+    const place = (device['source'] ?? '').slice('cephfs:'.length);
+    const [cluster, user] = [device['ceph.cluster_name'] || 'ceph', device['ceph.user_name'] || 'admin'];
+    for (const [option, error] of [
+      ['source', cephfsPlace(place)],
+      ['ceph.cluster_name', cephName(cluster)],
+      ['ceph.user_name', cephName(user)],
+    ] as const)
+      if (error !== undefined) throw invalid(`Failed to start device ${quote(name)}: Invalid ${quote(option)}: ${error}`);
+    return { source: this.pathOf(instance, name), made: { kind: 'cephfs', ...parsePlace(place), cluster, user } };
   }
 
   /** The file system on a block device. */

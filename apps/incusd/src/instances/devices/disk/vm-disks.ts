@@ -16,6 +16,7 @@ import { diskIn } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
+import { isCephfsDisk } from '@incus/api/devices/devices.js';
 
 type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
 
@@ -77,6 +78,8 @@ export class VmDisks {
       if (disk === undefined) throw fail('The volume has no disk');
       return { source: { path: disk }, isVolume: true, kind: isDisc ? 'cdrom' : 'disk', readonly: readonly || isDisc };
     }
+    if (isCephfsDisk(device))
+      return { share: shareOf([name, device], { ...this.sources.cephfs(instance, name, device), ...ownersOf(instance) }, fail) };
     if (!source.startsWith('/')) throw notImplemented(`disk source ${source.split(':')[0] ?? ''} (device ${quote(name)})`);
     const found = await statSource(name, source);
     if (found === undefined) {

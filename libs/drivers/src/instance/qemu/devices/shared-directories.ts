@@ -6,6 +6,7 @@ import { Fault, notImplemented } from '@incus/base/fault.js';
 import { NOBODY } from '../../../host/process.js';
 import type { IdRange } from '../../spec/id-range.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
+import { mountCommand } from '../../../storage/cephfs/kernel-mount.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
 
@@ -52,7 +53,8 @@ export const isBy9p = ({ bus, made, owners }: Pick<ShareSpec, 'bus' | 'made' | '
 
 function requireFolder({ device, made, bus, owners }: ShareSpec): void {
   if (owners !== undefined && bus === '9p') throw notImplemented(`io.bus=9p together with raw.idmap (device "${device}")`);
-  if (made !== undefined && bus === '9p') throw notImplemented(`io.bus=9p for a subpath of a directory or volume (device "${device}")`);
+  const what = made?.kind === 'cephfs' ? 'a CephFS source' : 'a subpath of a directory or volume';
+  if (made !== undefined && bus === '9p') throw notImplemented(`io.bus=9p for ${what} (device "${device}")`);
 }
 
 /** @returns Where it listens, in the instance's run directory. */
@@ -101,10 +103,9 @@ function withRights(
   sidecarPath: string,
   command: [string, ...string[]],
 ): [string, ...string[]] {
-  const part = made?.kind === 'part' ? made : undefined;
-  if (!readonly && part === undefined && owners === undefined) return command;
+  if (!readonly && made === undefined && owners === undefined) return command;
   const steps = [
-    part === undefined ? ['mount', '--bind', served, served] : [sidecarPath, 'stage', part.directory, part.path, served],
+    ...mountSteps(made, served, sidecarPath),
     ...(owners === undefined ? [] : [[sidecarPath, 'idmap', served, mapOf(owners, 'uid'), mapOf(owners, 'gid')]]),
     ...(readonly ? [['mount', '-o', 'remount,bind,ro', served]] : []),
   ];
@@ -121,4 +122,10 @@ function withRights(
     ...steps.flat(),
     ...command,
   ];
+}
+
+function mountSteps(made: ShareSpec['made'], served: string, sidecarPath: string): (readonly string[])[] {
+  if (made === undefined) return [['mount', '--bind', served, served]];
+  if (made.kind === 'part') return [[sidecarPath, 'stage', made.directory, made.path, served]];
+  return [['mkdir', '-p', served], mountCommand(made, served)];
 }
