@@ -27,7 +27,7 @@ export interface Change {
   /** For the names of temporary snapshots, which go when the change ends. */
   readonly prefix: string;
   /** Gives the volume the content of a tree that no other process changes. */
-  mirror(tree: string, signal: AbortSignal): Promise<void>;
+  readonly mirror: (tree: string, signal: AbortSignal) => Promise<void>;
 }
 
 /** Only files that differ are written, so the others stay shared with the snapshots. Times do not prove that files are equal. */
