@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { OLDEST_SERVED_SCHEMA } from '@incus/db/migrations/all.js';
 import { FORWARDED } from '../access/forwarded.js';
+import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { configurationMetadata } from '../metadata/config-metadata.js';
 import { type CallName, INTERNAL_CALLS, INTERNAL_SOCKETS } from './internal-calls.js';
 import { type Configured, NEWER_CALLS, NEWER_SETTINGS } from './newer-features.js';
@@ -40,13 +41,16 @@ const isGated = (entity: string, key: string): boolean =>
   ASK_THE_GATE.test(entity) &&
   NEWER_SETTINGS.some(([uses, schema]) => schema > OLDEST_SERVED_SCHEMA && uses(objectWith(entity, key)).length > 0);
 
+const isOfRemoteDriver = (entity: string): boolean => STORAGE_DRIVERS.get(entity.replace(/^storage_(volume_)?/, ''))?.remote === true;
+
 const isReleased = (entity: string, key: string): boolean =>
   [RELEASED.documented, RELEASED.undocumented].some((keys) => keys[entity]?.includes(key));
 
 test('every configuration key is either known to the previous release or gated', () => {
-  // These are gated as the features `ovnNicBus` and `storageBuckets`.
+  // These are gated as the features `ovnNicBus`, `storageBuckets` and `sharedStorage`.
   const keys = keysOfThisRelease().filter(
-    ([entity, key]) => (entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_'),
+    ([entity, key]) =>
+      (entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity),
   );
   expect(keys).toContainEqual(['devices/disk', 'wwn']);
   expect(keys.filter(([entity, key]) => isReleased(entity, key) === isGated(entity, key))).toEqual([]);
