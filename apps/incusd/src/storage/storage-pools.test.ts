@@ -171,7 +171,7 @@ describe('a start of the daemon', () => {
       const value = JSON.stringify({ driver: 'dir', config: { source: folder(name) } });
       slice.local.noteVolumeIntent({ pool: name, project: '', name: '', type: 'pool' }, { value });
     }
-    const folders = ['containers', 'custom', 'images', 'virtual-machines'].flatMap((name) => [name, `${name}-snapshots`]);
+    const folders = ['buckets', 'containers', 'custom', 'images', 'virtual-machines'].flatMap((name) => [name, `${name}-snapshots`]);
     await restart(() => folders.forEach((name) => mkdirSync(join(folder('never'), name), { recursive: true })));
     expect([existsSync(folder('kept')), existsSync(folder('never')), slice.local.volumeIntents()]).toEqual([true, false, []]);
   });
