@@ -15,7 +15,7 @@ import { ask } from './key-cases.js';
 
 /** Every method of a driver that brings files into a pool, against everything that must not arrive. */
 
-type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop'>;
+type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop' | 'buckets'>;
 type Method = { [C in Contract]: `${C}.${keyof NonNullable<StorageDriver[C]> & string}` }[Contract];
 
 type BringsNoFiles =

@@ -61,7 +61,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Ceph RBD, Ceph object storage and clustered LVM. If their tools are not installed, the status is 400',
+    feature: 'Ceph RBD and clustered LVM. If their tools are not installed, the status is 400',
     instead: 'Use [a different driver](storage.md). For shared storage, use [`dir.shared`](clusters.md#healing)',
     messages: ['storage driver'],
   },

@@ -85,7 +85,9 @@ import { SyslogListener } from './events/syslog-listener.js';
 import { BackupScheduler } from './backup-repositories/backup-scheduler.js';
 import { ResticRunner } from './backup-repositories/core/restic-runner.js';
 import { BucketBackupKind } from './buckets/backups/bucket-backup-kind.js';
-import { BucketChanges } from './buckets/core/bucket-changes.js';
+import { GatewayBackupSweeper } from './buckets/backups/gateway-backup-sweeper.js';
+import { GatewayIntents } from './buckets/core/gateway-intents.js';
+import { LocalBucketStorage } from './buckets/core/local-bucket-storage.js';
 import { OpenBuckets } from './buckets/core/open-buckets.js';
 import { BUCKETS_ADDRESS, S3Listener } from './buckets/s3/s3-listener.js';
 
@@ -157,7 +159,9 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(RemoteVolumesReconciler),
     nest.get(DaemonStorageService),
     nest.get(OpenBuckets),
-    nest.get(BucketChanges),
+    nest.get(LocalBucketStorage),
+    nest.get(GatewayIntents),
+    nest.get(GatewayBackupSweeper),
     // Early, because a backup repository may be in a bucket of this server.
     {
       start: () => s3.listenOn(server.config()[BUCKETS_ADDRESS] ?? '').catch(logFailure('could not start the S3 listener')),

@@ -1,27 +1,30 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { StorageBucketKey, StorageBucketKeyPut, StorageBucketKeysPost } from '@incus/api/storage/storage-bucket.js';
 import {
+  admitNewBucketKey,
   deleteBucketKey,
   getBucketKey,
   insertBucketKey,
   listBucketKeys,
   updateBucketKey,
 } from '@incus/db/repositories/storage-bucket-keys.repository.js';
-import type { BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import { type BucketRecord, getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { PoolMounts } from '../storage/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
 import { completedKey } from './core/bucket-checks.js';
 import { bucketEvent, type NamedBucket, requestedBucket } from './core/bucket-names.js';
 import { visibleKey } from './core/bucket-render.js';
+import type { KeyChange } from './core/bucket-storage.js';
+import { BucketStorages } from './core/bucket-storages.js';
 
-/** The keys of buckets. The S3 listener reads them for each request, so a change is in effect when it is committed. */
 @Injectable()
 export class BucketKeysService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(BucketStorages) private readonly storages: BucketStorages,
   ) {}
 
   async list(caller: Caller, named: NamedBucket): Promise<StorageBucketKey[]> {
@@ -40,8 +43,9 @@ export class BucketKeysService {
 
   async create(caller: Caller, named: NamedBucket, post: StorageBucketKeysPost): Promise<StorageBucketKey> {
     const key = completedKey(post);
-    await this.store.transaction(async (tx) => {
-      const bucket = this.find(tx, caller, named);
+    const bucket = await this.store.read((view) => this.find(view, caller, named));
+    const admit = (view: View): void => admitNewBucketKey(view, bucket.id, key);
+    await this.change(bucket, { name: key.name, key, isNew: true, admit }, (tx) => {
       insertBucketKey(tx, bucket.id, key);
       tx.emit(bucketEvent(caller, 'key-created', bucket, 'keys', key.name));
     });
@@ -57,20 +61,32 @@ export class BucketKeysService {
     check: (current: StorageBucketKey) => void,
   ): Promise<void> {
     const key = completedKey({ ...put, name });
-    await this.store.transaction(async (tx) => {
-      const bucket = this.find(tx, caller, named);
-      check(getBucketKey(tx, bucket.id, name));
+    const bucket = await this.store.read((view) => this.find(view, caller, named));
+    const admit = (view: View): void => check(getBucketKey(view, bucket.id, name));
+    await this.change(bucket, { name, key, isNew: false, admit }, (tx) => {
+      admit(tx);
       updateBucketKey(tx, bucket.id, key);
       tx.emit(bucketEvent(caller, 'key-updated', bucket, 'keys', name));
     });
   }
 
   async remove(caller: Caller, named: NamedBucket, name: string): Promise<void> {
-    await this.store.transaction(async (tx) => {
-      const bucket = this.find(tx, caller, named);
+    const bucket = await this.store.read((view) => this.find(view, caller, named));
+    const admit = (view: View): void => void getBucketKey(view, bucket.id, name);
+    await this.change(bucket, { name, key: undefined, isNew: false, admit }, (tx) => {
       deleteBucketKey(tx, bucket.id, name);
       tx.emit(bucketEvent(caller, 'key-deleted', bucket, 'keys', name));
     });
+  }
+
+  private change(bucket: BucketRecord, change: KeyChange, write: (tx: Tx) => void): Promise<void> {
+    return this.storages.of(bucket.pool).changeKey(bucket, change, () =>
+      this.store.transaction(async (tx) => {
+        // The bucket may have been deleted since the request began.
+        getBucketById(tx, bucket.id);
+        write(tx);
+      }),
+    );
   }
 
   private find(view: View, caller: Caller, named: NamedBucket): BucketRecord {

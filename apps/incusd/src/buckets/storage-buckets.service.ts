@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Undo } from '@incus/base/undo.js';
 import type {
   StorageBucket,
   StorageBucketFull,
@@ -12,18 +11,23 @@ import { validateChanges } from '@incus/api/values/stored-values.js';
 import { admitBucket } from '@incus/db/repositories/admission/admission.js';
 import { bucketBackups } from '@incus/db/repositories/backups.repository.js';
 import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
-import { type BucketRecord, deleteBucket, listBuckets, updateBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import {
+  type BucketRecord,
+  deleteBucket,
+  getBucketById,
+  listBuckets,
+  updateBucket,
+} from '@incus/db/repositories/storage-buckets.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { listed } from '../access/rights.js';
 import { PoolMounts } from '../storage/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
-import { BucketChanges } from './core/bucket-changes.js';
 import { adminKey } from './core/bucket-checks.js';
 import { BucketCreation } from './core/bucket-creation.js';
-import { bucketEvent, bucketRef, type NamedBucket, projectOfBuckets, requestedBucket } from './core/bucket-names.js';
+import { bucketEvent, type NamedBucket, projectOfBuckets, requestedBucket } from './core/bucket-names.js';
 import { renderBucket, renderBucketBackup, visibleKey } from './core/bucket-render.js';
-import { LocalBuckets } from './core/local-buckets.js';
+import { BucketStorages } from './core/bucket-storages.js';
 import { S3Listener } from './s3/s3-listener.js';
 
 @Injectable()
@@ -32,8 +36,7 @@ export class StorageBucketsService {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(BucketCreation) private readonly creation: BucketCreation,
-    @Inject(BucketChanges) private readonly changes: BucketChanges,
-    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+    @Inject(BucketStorages) private readonly storages: BucketStorages,
     @Inject(S3Listener) private readonly listener: S3Listener,
   ) {}
 
@@ -64,33 +67,34 @@ export class StorageBucketsService {
     const checked = (view: View): { readonly bucket: BucketRecord; readonly put: StorageBucketPut } => {
       const bucket = this.find(view, caller, named);
       const put = change(renderBucket(bucket, ''));
-      const { driver } = this.mounts.usable(bucket.pool);
+      this.mounts.usable(bucket.pool);
       requireShortLists([put.config], [bucket.config]);
-      validateChanges(put.config, bucket.config, (config) => driver.volumes.validate('bucket', config, bucket.name));
+      validateChanges(put.config, bucket.config, (config) => this.storages.of(bucket.pool).validate({ ...bucket, config }));
       admitBucket(view, { ...bucket, config: put.config }, bucket);
       return { bucket, put };
     };
-    await this.changes.inTurn(await this.store.read((view) => this.find(view, caller, named)), async () => {
+    const found = await this.store.read((view) => this.find(view, caller, named));
+    const storage = this.storages.of(found.pool);
+    await storage.inTurn(found, async () => {
       const { bucket, put } = await this.store.read(checked);
-      await Undo.run(async (undo) => {
-        await this.local.update(bucket, put.config, undo);
-        await this.store.transaction(async (tx) => {
-          updateBucket(tx, this.find(tx, caller, named), put);
+      await storage.update(bucket, put.config, () =>
+        this.store.transaction(async (tx) => {
+          updateBucket(tx, getBucketById(tx, bucket.id), put);
           tx.emit(bucketEvent(caller, 'updated', bucket));
-        });
-      });
+        }),
+      );
     });
   }
 
   /** Deletes the bucket with its objects, keys and backups. */
   async remove(caller: Caller, named: NamedBucket): Promise<void> {
-    const bucket = await this.store.read((view) => this.find(view, caller, named));
-    const { driver, spec } = this.mounts.usable(bucket.pool);
-    await this.changes.inTurn(bucket, async () => {
-      await driver.volumes.checkForeignObjects(spec, bucketRef(bucket), { action: 'delete', storedSnapshots: new Set() });
-      await this.changes.removal(bucket, () =>
+    const found = await this.store.read((view) => this.find(view, caller, named));
+    const storage = this.storages.of(found.pool);
+    await storage.inTurn(found, async () => {
+      const bucket = await this.store.read((view) => this.find(view, caller, named));
+      await storage.remove(bucket, () =>
         this.store.transaction(async (tx) => {
-          deleteBucket(tx, this.find(tx, caller, named).id);
+          deleteBucket(tx, getBucketById(tx, bucket.id).id);
           tx.emit(bucketEvent(caller, 'deleted', bucket));
         }),
       );
@@ -101,9 +105,10 @@ export class StorageBucketsService {
     return requestedBucket(view, this.mounts.memberId(view), caller, named);
   }
 
-  /** Only the member of a bucket knows its URL. */
+  /** Only the member of a local bucket knows its URL. */
   private render(caller: Caller, view: View, bucket: BucketRecord, isFull: boolean): StorageBucket | StorageBucketFull {
-    const shown = renderBucket(bucket, bucket.nodeId === this.mounts.memberId(view) ? this.listener.urlOf(bucket.name) : '');
+    const isHere = bucket.nodeId === this.mounts.memberId(view);
+    const shown = renderBucket(bucket, isHere ? this.listener.urlOf(bucket.name) : this.storages.gatewayUrl(bucket.pool, bucket.name));
     if (!isFull) return shown;
     const keys = listBucketKeys(view, bucket.id).map((key) => visibleKey(caller, bucket, key));
     return { ...shown, backups: bucketBackups.list(view, bucket.id).map(renderBucketBackup), keys };

@@ -59,6 +59,7 @@ test.each<Parameters<DaemonSlice['ask']>>([
   ['PATCH', '/1.0', { config: { 'core.login_expiry': '1H' } }],
   ['PATCH', '/1.0', { config: { 'core.storage_buckets_address': '127.0.0.1:9000' } }],
   ['POST', '/1.0/storage-pools/pool/buckets', { name: 'abc' }],
+  ['POST', '/1.0/storage-pools', { name: 's3', driver: 'cephobject' }],
   ['POST', '/1.0/x-auth/login-links', {}],
   ['POST', '/1.0/x-auth/passkeys/options', {}],
   ['POST', '/1.0/x-auth/groups', { name: 'g', members: ['user/bob'] }],

@@ -23,6 +23,7 @@ import type { ThisMember } from './this-member.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 import { takeFromOffline } from './volume-holders.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
+import { holderOfBucketBackup } from '@incus/db/repositories/backups.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
@@ -42,11 +43,13 @@ interface FirstBytes {
   readonly body?: Buffer;
 }
 
-/** @throws Fault `conflict` when the name alone does not say which */
-function ownerOfBucket(view: View, project: string, pool: string, name: string): NodeRecord | undefined {
+/** @param path The segments from `buckets` on. @throws Fault `conflict` when the name alone does not say which */
+function ownerOfBucket(view: View, project: string, pool: string, [, name = '', below, backup]: readonly string[]): NodeRecord | undefined {
   const [bucket, ...others] = listBuckets(view, { pool, project: effectiveProject(view, project, 'storage.buckets'), name });
   if (others.length > 0) throw conflict('Storage bucket found on more than one cluster member. Please target a specific member');
-  return typeof bucket?.nodeId === 'number' ? findNodeById(view, bucket.nodeId) : undefined;
+  if (bucket === undefined) return undefined;
+  const nodeId = bucket.nodeId ?? (below === 'backups' && backup ? holderOfBucketBackup(view, bucket, backup) : undefined);
+  return nodeId === undefined ? undefined : findNodeById(view, nodeId);
 }
 
 /** @param path From `volumes` on. */
@@ -105,7 +108,7 @@ export class MemberRouter {
       if (remote !== undefined) return this.holderOf(view, method, remote, rest.slice(3));
       if (target === '' && isVolume) return this.ownerOfVolume(view, method, caller.project, name ?? '', rest);
       const isBucket = collection === 'storage-pools' && rest[0] === 'buckets' && Boolean(rest[1]);
-      if (target === '' && isBucket) return ownerOfBucket(view, caller.project, name ?? '', rest[1] ?? '');
+      if (target === '' && isBucket) return ownerOfBucket(view, caller.project, name ?? '', rest);
       const isRestore = collection === 'x-backup-repositories' && rest[2] === 'restore';
       if (target !== '' && (collection === 'instances' || isRestore) && method === 'POST') checkTarget(view, caller, target);
       if (target === '' || target.startsWith('@') || (collection === 'instances' && method !== 'POST')) return undefined;

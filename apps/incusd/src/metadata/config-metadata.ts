@@ -202,7 +202,7 @@ function storage(): MetadataConfig {
   const entities = [...STORAGE_DRIVERS].flatMap(([name, definition]) => [
     [`storage_${name}`, pool(definition)] as const,
     [`storage_bucket_${name}`, bucket()] as const,
-    [`storage_volume_${name}`, volume(definition)] as const,
+    ...(definition.gateway === undefined ? [[`storage_volume_${name}`, volume(definition)] as const] : []),
   ]);
   return Object.fromEntries(entities.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
@@ -212,7 +212,7 @@ function pool({ poolKeys, volumeKeys }: StorageDriverDefinition): MetadataConfig
     `volume.${name}`,
     text === undefined ? undefined : [`\`${name}\` for volumes that do not set it.`],
   ]);
-  const texts = { ...POOL_TEXTS, ...poolKeys.texts, ...Object.fromEntries(presetTexts), ...USER_KEYS };
+  const texts = { ...POOL_TEXTS, ...Object.fromEntries(presetTexts), ...poolKeys.texts, ...USER_KEYS };
   return grouped(() => 'common', described({ ...POOL_RULES, ...poolKeys.rules, ...presets(volumeKeys.rules), ...USER_CHECKS }, texts));
 }
 

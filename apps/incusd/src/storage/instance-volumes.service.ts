@@ -64,7 +64,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   }
 
   poolNames(): readonly string[] {
-    return this.mounts.names;
+    return this.mounts.namesWithVolumes;
   }
 
   initialConfig(volume: InstanceVolume, config: Readonly<Record<string, string>>): Readonly<Record<string, string>> {

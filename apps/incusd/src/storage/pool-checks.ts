@@ -8,6 +8,7 @@ import { requireShortLists } from '@incus/api/values/list-limits.js';
 import type { StorageDriver, StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
 import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
 import { divergedReplicasIn } from '@incus/db/repositories/replicas.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import {
   memberPoolKeys,
@@ -47,6 +48,17 @@ export function checkedPoolChange(
   validateChanges(put.config, current.config, (config) => driver.pools.validate(config));
   if (current.localStatus === 'Created') checkPoolChange(driver.definition, current.config, put.config);
   return put;
+}
+
+/** A key whose change makes the names of buckets mean different buckets in a gateway. */
+export const changedLocationKey = ({ gateway }: StorageDriverDefinition, before: ConfigMap, after: ConfigMap): string | undefined =>
+  gateway?.locationKeys.find((key) => (before[key] ?? '') !== (after[key] ?? ''));
+
+/** @throws Fault `invalid` */
+export function requireReachableBuckets(view: View, driver: StorageDriver, pool: StoragePoolRecord, after: ConfigMap): void {
+  const key = changedLocationKey(driver.definition, pool.config, after);
+  if (key !== undefined && listBuckets(view, { pool: pool.name }).length > 0)
+    throw invalid(`Cannot change ${quote(key)} while the storage pool has buckets`);
 }
 
 /** @throws Fault `invalid` */

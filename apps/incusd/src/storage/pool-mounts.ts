@@ -5,7 +5,7 @@ import type { StoragePoolRecord } from '@incus/db/repositories/storage-pools.rep
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
-import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { holdsVolumes, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
@@ -58,6 +58,10 @@ export class PoolMounts {
     return [...this.known.byName().keys()];
   }
 
+  get namesWithVolumes(): readonly string[] {
+    return [...this.known.byName().values()].filter(holdsVolumes).map(({ name }) => name);
+  }
+
   /** Names of the drivers that some pool needs. */
   driversInUse(): ReadonlySet<string> {
     return new Set([...this.known.byName().values()].map((pool) => pool.driver));
@@ -80,7 +84,7 @@ export class PoolMounts {
     const pool = this.known.byName().get(name);
     if (pool === undefined) return;
     this.warnings.resolve({ kind: 'storagePoolUnavailable', entity: { type: 'storagePool', id: pool.id } });
-    if (!this.settings.fake) void this.tryIdmappedMounts(pool);
+    if (!this.settings.fake && holdsVolumes(pool)) void this.tryIdmappedMounts(pool);
   }
 
   /** Privileged containers and custom volumes work without them, so that the pool stays usable. */

@@ -8,7 +8,6 @@ import { port } from '../port.js';
 /** Drivers of Incus that we do not implement. Like Incus, we first report a tool that they would need. */
 export const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([
   ['ceph', { tools: ['ceph', 'rbd'], quote: "'" }],
-  ['cephobject', { tools: ['radosgw-admin'] }],
   ['lvmcluster', { tools: ['lvm', 'lvmlockctl', 'sanlock'] }],
 ]);
 

@@ -33,7 +33,7 @@ import { PoolsReconciler } from './pools.reconciler.js';
 import { POOL_NOTE } from './pool-leftovers.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-import { checkedPoolChange, checkNewPool, requireUnusedPool } from './pool-checks.js';
+import { checkedPoolChange, checkNewPool, requireReachableBuckets, requireUnusedPool } from './pool-checks.js';
 
 /** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
@@ -126,6 +126,7 @@ export class StoragePoolsService {
       const current = getStoragePool(view, this.mounts.memberId(view), name);
       const asked = change(this.render(caller, view, current, target));
       const put = checkedPoolChange({ driver, mounts: this.mounts }, current, asked, { isClustered: this.thisMember.isClustered, target });
+      requireReachableBuckets(view, driver, current, put.config);
       return { current, put };
     };
     await this.alone(name, async () => {

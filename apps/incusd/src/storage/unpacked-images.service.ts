@@ -18,6 +18,7 @@ export class UnpackedImagesService implements UnpackedImages {
     for (const name of this.mounts.names) {
       if (!this.mounts.isUsable(name)) continue;
       const { driver, spec } = this.mounts.usable(name);
+      if (driver.buckets !== undefined) continue;
       await driver.images.delete(spec, fingerprint);
       if (driver.definition.capabilities(spec.config).listsImages) await this.removeRow(name, fingerprint);
     }

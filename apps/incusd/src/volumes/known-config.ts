@@ -6,7 +6,7 @@ type Judged = Parameters<StorageDriver['volumes']['validate']>;
 
 /** The keys that a driver accepts for a volume. The others may come from a different driver. */
 export function knownConfig(
-  driver: Pick<StorageDriver, 'volumes'>,
+  driver: { readonly volumes: Pick<StorageDriver['volumes'], 'validate'> },
   volume: { readonly type: Judged[0]; readonly name: string; readonly contentType?: Judged[3] },
   config: ConfigMap,
 ): Record<string, string> {

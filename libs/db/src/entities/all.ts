@@ -188,6 +188,7 @@ export const storageBucketsBackups = table('storage_buckets_backups', {
   name: 'text',
   creation_date: 'date?',
   expiry_date: 'date?',
+  node_id: 'int?',
 });
 export const storageVolumesSnapshotsConfig = keyValue('storage_volumes_snapshots_config', 'storage_volume_snapshot_id');
 export const warnings = table('warnings', {

@@ -3,7 +3,7 @@ import type { Migration } from './migrate.js';
 const ID = 'id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL';
 const OF_BUCKET = 'storage_bucket_id INTEGER NOT NULL REFERENCES storage_buckets (id) ON DELETE CASCADE';
 
-/** Part of release 0.2.0: shared storage and buckets. The tables are those of Incus. */
+/** Part of release 0.2.0: shared storage and buckets. The tables are those of Incus, but a backup can name its member. */
 export const migration: Migration = {
   version: 23,
   sql: `
@@ -17,6 +17,6 @@ export const migration: Migration = {
     secret_key TEXT NOT NULL, role TEXT NOT NULL, UNIQUE (storage_bucket_id, name));
   CREATE INDEX storage_buckets_keys_access_key ON storage_buckets_keys (access_key);
   CREATE TABLE storage_buckets_backups (${ID}, ${OF_BUCKET}, name VARCHAR(255) NOT NULL, creation_date DATETIME, expiry_date DATETIME,
-    UNIQUE (storage_bucket_id, name));
+    node_id INTEGER REFERENCES nodes (id) ON DELETE CASCADE, UNIQUE (storage_bucket_id, name));
   `,
 };

@@ -18,7 +18,10 @@ export interface BackupRecord {
   readonly optimizedStorage: boolean;
 }
 
-export type NewBackup = Omit<BackupRecord, 'id'>;
+export interface NewBackup extends Omit<BackupRecord, 'id'> {
+  /** For a bucket that belongs to no member: the member that has the file. */
+  readonly holderId?: number | undefined;
+}
 
 interface Row {
   readonly id: number;
@@ -82,7 +85,8 @@ export class BackupTable {
   ofMember(view: View, nodeId: number): BackupRecord[] {
     const { owners, ownerId } = this.columns;
     if (owners === 'storage_buckets' && !hasBucketTables(view)) return [];
-    const rows = view.all<Row>(`${this.select} JOIN ${owners} o ON o.id = b.${ownerId} WHERE o.node_id = ? ${this.inOrder}`, nodeId);
+    const member = owners === 'storage_buckets' ? 'IFNULL(o.node_id, b.node_id)' : 'o.node_id';
+    const rows = view.all<Row>(`${this.select} JOIN ${owners} o ON o.id = b.${ownerId} WHERE ${member} = ? ${this.inOrder}`, nodeId);
     return rows.map(record);
   }
 
@@ -114,7 +118,7 @@ export class BackupTable {
       creation_date: backup.createdAt,
       expiry_date: backup.expiresAt ?? null,
       ...(withoutSnapshots === undefined
-        ? {}
+        ? { node_id: backup.holderId ?? null }
         : { [withoutSnapshots]: Number(backup.withoutSnapshots), optimized_storage: Number(backup.optimizedStorage) }),
     });
     return id;
@@ -159,6 +163,12 @@ export const bucketBackups = new BackupTable({
   ownerId: 'storage_bucket_id',
   missing: 'Storage bucket backup not found',
 });
+
+/** The member that has the file of a backup, if the bucket belongs to no member. */
+export function holderOfBucketBackup(view: View, bucket: { readonly id: number; readonly name: string }, name: string): number | undefined {
+  const sql = 'SELECT node_id AS id FROM storage_buckets_backups WHERE storage_bucket_id = ? AND name = ?';
+  return view.get<{ id: number | null }>(sql, bucket.id, `${bucket.name}/${name}`)?.id ?? undefined;
+}
 
 /** The backups of all instances and volumes. */
 export function storedBackups(view: View): { readonly count: number; readonly newestAt: string | undefined } {

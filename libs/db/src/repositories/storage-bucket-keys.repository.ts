@@ -29,11 +29,16 @@ function requireFreeAccessKey(view: View, bucketId: number, key: StorageBucketKe
     throw conflict('A bucket key using that access key already exists');
 }
 
+/** @throws Fault `invalid` */
+export function requireRoomForKeys(count: number): void {
+  if (count > KEYS_MAX) throw invalid(`A bucket can have at most ${KEYS_MAX} keys`);
+}
+
 /** @throws Fault `conflict`, `invalid` */
 export function admitNewBucketKey(view: View, bucketId: number, key: StorageBucketKey): void {
   const names = view.all<{ name: string }>('SELECT name FROM storage_buckets_keys WHERE storage_bucket_id = ?', bucketId);
   if (names.some(({ name }) => name === key.name)) throw conflict('A bucket key for that name already exists');
-  if (names.length >= KEYS_MAX) throw invalid(`A bucket can have at most ${KEYS_MAX} keys`);
+  requireRoomForKeys(names.length + 1);
   requireFreeAccessKey(view, bucketId, key);
 }
 

@@ -3,6 +3,7 @@ import type { Clock } from '@incus/base/clock.js';
 import type { Probes } from '../host/host-check.js';
 import type { Rules } from './config/volume-config.js';
 import type { OptimizedBackups } from './contract/backups.js';
+import type { GatewayBuckets, GatewayDefinition } from './contract/buckets.js';
 import type { Images } from './contract/images.js';
 import type { Pools } from './contract/pools.js';
 import type { Replicas } from './contract/replicas.js';
@@ -26,6 +27,8 @@ export interface StorageDriver {
   readonly backups?: OptimizedBackups | undefined;
   /** Undefined: the driver's volumes cannot be replicated. */
   readonly replicas?: Replicas;
+  /** Set if the definition has a `gateway`. Then `volumes`, `snapshots`, `images` and `transfers` throw a Fault `invalid`. */
+  readonly buckets?: GatewayBuckets;
   /** Ends all background work before the daemon exits. Volumes and mounts stay. */
   stop(): Promise<void>;
 }
@@ -41,6 +44,8 @@ export interface StorageDriverDefinition {
   capabilities(config: Config): PoolCapabilities;
   /** The boolean key that makes a pool shared, if the operator decides that. Messages name it. */
   readonly sharedKey?: string;
+  /** Set if the pools hold only buckets, which an S3 gateway serves. */
+  readonly gateway?: GatewayDefinition;
   /** Explains why {@link load} found the driver unusable. */
   readonly requires?: HostRequirements;
   /** Checks for `incus admin doctor`. */

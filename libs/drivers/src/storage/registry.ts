@@ -1,5 +1,6 @@
 import { BTRFS } from './btrfs/btrfs.driver.js';
 import { CEPHFS } from './cephfs/cephfs.driver.js';
+import { CEPHOBJECT } from './cephobject/cephobject.driver.js';
 import type { PoolSpec } from './contract/specs.js';
 import { DIR } from './dir/dir.driver.js';
 import type { DriverOptions, StorageDriver, StorageDriverDefinition } from './driver.js';
@@ -7,13 +8,16 @@ import { LVM } from './lvm/lvm.driver.js';
 import { ZFS } from './zfs/zfs.driver.js';
 
 /** Every storage driver by its name, in the order in which the API and `incus admin doctor` list them. */
-export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS, CEPHFS].map((one) => [one.name, one]));
+export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS, CEPHFS, CEPHOBJECT].map((one) => [one.name, one]));
 
 /** The drivers that are usable on this host. */
 export async function loadStorageDrivers(options: DriverOptions): Promise<StorageDriver[]> {
   const loaded = await Promise.all([...STORAGE_DRIVERS.values()].map((definition) => definition.load(options)));
   return loaded.filter((driver) => driver !== undefined);
 }
+
+/** False for a pool that holds only buckets. */
+export const holdsVolumes = ({ driver }: Pick<PoolSpec, 'driver'>): boolean => STORAGE_DRIVERS.get(driver)?.gateway === undefined;
 
 /** Whether all members see the same volumes in a pool. Works for a pool that is unusable on this host. */
 export const isSharedPool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'config'>): boolean =>

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { bucketBackups } from '@incus/db/repositories/backups.repository.js';
 import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
 import { type BucketRecord, getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import { descriptionYaml } from '@incus/drivers/documents/description-yaml.js';
 import { packTar } from '@incus/drivers/image/packing/image-pack.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
@@ -12,7 +12,7 @@ import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js
 import { bucketOwner } from '../../volumes/owner-key.js';
 import { bucketAddress, bucketPlace } from '../core/bucket-names.js';
 import { renderBucket } from '../core/bucket-render.js';
-import { LocalBuckets } from '../core/local-buckets.js';
+import { BucketStorages } from '../core/bucket-storages.js';
 import { archiveEntries } from './bucket-archive.js';
 
 /** The parts of backups that are specific to buckets. */
@@ -32,16 +32,20 @@ export class BucketBackupKind implements BackupKind<BucketRecord> {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+    @Inject(BucketStorages) private readonly storages: BucketStorages,
   ) {}
 
-  /** `BucketChanges` has done it. */
+  /** `LocalBucketStorage` has done it. */
   settle(): Promise<void> {
     return Promise.resolve();
   }
 
   place(bucket: BucketRecord): BackupPlace {
     return bucketPlace(bucket);
+  }
+
+  holder(view: View, { nodeId }: BucketRecord): number | undefined {
+    return nodeId === null ? this.mounts.memberId(view) : undefined;
   }
 
   address(bucket: BucketRecord): readonly string[] {
@@ -66,7 +70,7 @@ export class BucketBackupKind implements BackupKind<BucketRecord> {
     const { name, pool } = bucket;
     const config = { bucket: renderBucket(bucket, ''), bucket_keys: keys };
     const index = descriptionYaml({ name, backend: this.mounts.usable(pool).driver.definition.name, pool, type: 'bucket', config });
-    await this.local.read(bucket, order.signal, (objects, signal) =>
+    await this.storages.of(pool).read(bucket, order.signal, (objects, signal) =>
       // tar adds only the end of the archive.
       packTar(['--files-from=/dev/null'], { ...order, signal, before: () => archiveEntries(index, objects) }),
     );

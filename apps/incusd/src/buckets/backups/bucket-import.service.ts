@@ -1,16 +1,17 @@
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { requireRoomForKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
 import { readBucketBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
 import { Uploads } from '../../volumes/backups/uploads.js';
 import { knownConfig } from '../../volumes/known-config.js';
 import { completedKey } from '../core/bucket-checks.js';
 import { BucketCreation } from '../core/bucket-creation.js';
 import type { NamedBucket } from '../core/bucket-names.js';
+import { BucketStorages } from '../core/bucket-storages.js';
 import { chargeOfObjects } from '../objects/bucket-space.js';
 import { archivedObjects } from './bucket-archive.js';
 import { bucketOperation } from './bucket-backups.service.js';
@@ -27,7 +28,7 @@ async function withRoomFor(file: string, config: ConfigMap, signal: AbortSignal)
 @Injectable()
 export class BucketImportService {
   constructor(
-    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(BucketStorages) private readonly storages: BucketStorages,
     @Inject(BucketCreation) private readonly creation: BucketCreation,
     @Inject(Uploads) private readonly uploads: Uploads,
   ) {}
@@ -37,8 +38,10 @@ export class BucketImportService {
     this.creation.requirePool(pool);
     return this.uploads.receive(caller, body, async (file) => {
       const backup = await readBucketBackupIndex(file, caller.signal);
-      const config = knownConfig(this.mounts.usable(pool).driver, { type: 'bucket', name: '' }, backup.config);
+      const validate = (_: unknown, judged: ConfigMap): void => this.storages.of(pool).validate({ pool, name: '', config: judged });
+      const config = knownConfig({ volumes: { validate } }, { type: 'bucket', name: '' }, backup.config);
       const bucket = await this.creation.plan(caller, pool, { name: name || backup.name, description: backup.description, config });
+      requireRoomForKeys(backup.keys.length);
       const keys = backup.keys.map(completedKey);
       return {
         ...bucketOperation(caller, bucket),

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import type { StorageBucketKey, StorageBucketsPost } from '@incus/api/storage/storage-bucket.js';
+import type { StorageBucketsPost } from '@incus/api/storage/storage-bucket.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { requireName } from '@incus/api/values/names.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
@@ -11,20 +11,14 @@ import type { Store } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
+import { changedLocationKey } from '../../storage/pool-checks.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { capabilitiesOf } from '../../volumes/usable-pool.js';
-import { BucketChanges } from './bucket-changes.js';
 import { bucketNameError } from './bucket-checks.js';
 import { bucketEvent, projectOfBuckets } from './bucket-names.js';
-import type { CarriedObject } from './bucket-storage.js';
-import { LocalBuckets } from './local-buckets.js';
-
-export interface BucketContent {
-  readonly keys: readonly StorageBucketKey[];
-  /** Undefined: the bucket is empty. */
-  readonly objects?: AsyncIterable<CarriedObject>;
-}
+import type { BucketContent } from './bucket-storage.js';
+import { BucketStorages } from './bucket-storages.js';
 
 /** Creates buckets, empty or from a backup. */
 @Injectable()
@@ -33,15 +27,15 @@ export class BucketCreation {
     @StoreOf private readonly store: Store,
     @PeersOf private readonly peers: Peers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(BucketChanges) private readonly changes: BucketChanges,
-    @Inject(LocalBuckets) private readonly local: LocalBuckets,
+    @Inject(BucketStorages) private readonly storages: BucketStorages,
   ) {}
 
   /** @throws Fault if the pool cannot get a bucket now */
   requirePool(pool: string): void {
     this.peers.gate.require('storageBuckets', 'create a storage bucket');
     // Each member would count the size and serialize the writes for itself.
-    if (capabilitiesOf(this.mounts.usable(pool)).shared) throw invalid('Storage pool does not support buckets: its members share it');
+    if (capabilitiesOf(this.mounts.usable(pool)).shared && !this.storages.hasGateway(pool))
+      throw invalid('Storage pool does not support buckets: its members share it');
   }
 
   /** Validates a new bucket. @throws Fault */
@@ -50,27 +44,33 @@ export class BucketCreation {
       const project = projectOfBuckets(view, caller, pool);
       this.requirePool(pool);
       requireName(bucketNameError, post.name);
-      const { driver, spec } = this.mounts.usable(pool);
+      const { spec } = this.mounts.usable(pool);
       const config = withPoolPresets(spec.config, 'bucket', post.config);
       requireShortLists([config]);
-      validateChanges(config, withPoolPresets(spec.config, 'bucket', {}), (judged) => driver.volumes.validate('bucket', judged, post.name));
-      const bucket = { pool, project, name: post.name, nodeId: this.mounts.memberId(view), description: post.description, config };
+      validateChanges(config, withPoolPresets(spec.config, 'bucket', {}), (judged) =>
+        this.storages.of(pool).validate({ pool, name: post.name, config: judged }),
+      );
+      const nodeId = this.storages.hasGateway(pool) ? null : this.mounts.memberId(view);
+      const bucket = { pool, project, name: post.name, nodeId, description: post.description, config };
       admitNewBucket(view, bucket);
       return bucket;
     });
   }
 
   /** The data comes first and the rows last, so that a bucket exists completely or not at all. */
-  create(caller: Caller, bucket: NewBucket, { keys, objects }: BucketContent, signal: AbortSignal): Promise<void> {
-    return this.changes.inTurn(bucket, async () => {
+  create(caller: Caller, bucket: NewBucket, content: BucketContent, signal: AbortSignal): Promise<void> {
+    const storage = this.storages.of(bucket.pool);
+    return storage.inTurn(bucket, async () => {
       await this.store.read((view) => admitNewBucket(view, bucket));
-      await this.local.requireFree(bucket);
-      await this.changes.creation(bucket, async (undo) => {
-        await this.local.create(bucket, objects, undo, signal);
+      const { driver, spec } = this.mounts.usable(bucket.pool);
+      await storage.create(bucket, content, signal, async (keys) => {
         await this.store.transaction(async (tx) => {
           if (projectOfBuckets(tx, caller, bucket.pool) !== bucket.project)
             throw conflict('The project was changed during the request; try again');
-          if (getStoragePool(tx, 0, bucket.pool).status !== 'Created') throw notFound('Storage pool not found');
+          const pool = getStoragePool(tx, 0, bucket.pool);
+          if (pool.status !== 'Created') throw notFound('Storage pool not found');
+          if (changedLocationKey(driver.definition, spec.config, pool.config) !== undefined)
+            throw conflict('The storage pool was changed during the request; try again');
           const id = insertBucket(tx, bucket);
           for (const key of keys) insertBucketKey(tx, id, key);
           tx.emit(bucketEvent(caller, 'created', bucket));

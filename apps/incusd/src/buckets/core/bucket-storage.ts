@@ -1,6 +1,7 @@
-import type { Undo } from '@incus/base/undo.js';
+import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { View } from '@incus/db/store/store.js';
 import type { Attributes } from '../objects/object-meta.js';
 import type { Content } from '../objects/object-staging.js';
 
@@ -14,15 +15,42 @@ export interface CarriedObject {
 
 export type BucketSpec = BucketName & { readonly config: ConfigMap };
 
-/** Keeps the objects of buckets. The rows are the caller's task. */
+export interface BucketContent {
+  readonly keys: readonly StorageBucketKey[];
+  /** Undefined: the bucket is empty. */
+  readonly objects?: AsyncIterable<CarriedObject>;
+}
+
+export interface KeyChange {
+  readonly name: string;
+  /** Undefined: the key is deleted. */
+  readonly key: StorageBucketKey | undefined;
+  readonly isNew: boolean;
+  /** Runs the checks of the commit, before anything is changed. */
+  readonly admit: (view: View) => void;
+}
+
+/** Changes the rows. */
+export type Commit = () => Promise<void>;
+
+/** Keeps the objects of buckets in agreement with their rows, also through a failure or a crash. */
 export interface BucketStorage {
-  /** @throws Fault `conflict` if a bucket of this name has data but no row. A failed creation would remove it. */
-  requireFree(bucket: BucketName): Promise<void>;
-  create(bucket: BucketSpec, objects: AsyncIterable<CarriedObject> | undefined, undo: Undo, signal: AbortSignal): Promise<void>;
-  /** Applies a new configuration. */
-  update(bucket: BucketRecord, config: ConfigMap, undo: Undo): Promise<void>;
-  /** Safe to repeat. */
-  remove(bucket: BucketName): Promise<void>;
+  /** @throws Fault `invalid` */
+  validate(bucket: Omit<BucketSpec, 'project'>): void;
+  /** Serializes the changes of a bucket on this member. First completes what an earlier failure has left. */
+  inTurn<T>(bucket: BucketName, work: () => Promise<T>): Promise<T>;
+  /** Call it in turn. @param insertRows Gets the keys with their final credentials. */
+  create(
+    bucket: BucketSpec,
+    content: BucketContent,
+    signal: AbortSignal,
+    insertRows: (keys: readonly StorageBucketKey[]) => Promise<void>,
+  ): Promise<void>;
+  /** Call it in turn. */
+  update(bucket: BucketRecord, config: ConfigMap, commit: Commit): Promise<void>;
+  /** Call it in turn. */
+  remove(bucket: BucketRecord, commit: Commit): Promise<void>;
+  changeKey(bucket: BucketRecord, change: KeyChange, commit: Commit): Promise<void>;
   /** Passes the objects to `work`, in the order of their keys. */
   read(
     bucket: BucketRecord,

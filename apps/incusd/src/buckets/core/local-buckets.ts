@@ -31,14 +31,15 @@ export function volumeOfBucket(bucket: BucketSpec): VolumeSpec {
   return { ...bucketRef(bucket), config: { ...bucket.config, ...size } };
 }
 
-/** Buckets that are volumes in the pools of this member. */
+/** The volumes of the buckets of this member. The rows are the caller's task. */
 @Injectable()
-export class LocalBuckets implements BucketStorage {
+export class LocalBuckets {
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(OpenBuckets) private readonly open: OpenBuckets,
   ) {}
 
+  /** @throws Fault `conflict` if a bucket of this name has data but no row. A failed creation would remove it. */
   async requireFree(bucket: BucketName): Promise<void> {
     const { driver, spec } = this.mounts.usable(bucket.pool);
     if (await driver.volumes.exists(spec, bucketRef(bucket)))

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { S3Error } from '../protocol/s3-error.js';
+import { bytesOf, type S3Request, textOf } from '../protocol/s3-request.js';
 
 /** Headers that are stored with an object. Incus stores none of them. */
 export const STORED_HEADERS = ['cache-control', 'content-disposition', 'content-encoding', 'content-language', 'expires'] as const;
@@ -48,4 +49,28 @@ export function parseStored<T>(schema: z.ZodType<T>, json: string): T | undefine
   } catch {
     return undefined;
   }
+}
+
+export const USER_META = 'x-amz-meta-';
+
+/** @throws S3Error */
+export function attributesFrom({ headers }: Pick<S3Request, 'headers'>): Attributes {
+  const user = [...headers].flatMap(([name, value]) => (name.startsWith(USER_META) ? [[name.slice(USER_META.length), textOf(value)]] : []));
+  const stored = STORED_HEADERS.flatMap((name) => {
+    const given = headers.get(name) ?? '';
+    const value = name === 'content-encoding' ? given.replace(/^aws-chunked(, ?|$)|, ?aws-chunked/, '') : given;
+    return value === '' ? [] : [[name, textOf(value)]];
+  });
+  return checkedAttributes({
+    content_type: textOf(headers.get('content-type') ?? '') || undefined,
+    user_meta: user.length === 0 ? undefined : Object.fromEntries(user),
+    headers: stored.length === 0 ? undefined : Object.fromEntries(stored),
+  });
+}
+
+/** The reverse of {@link attributesFrom}. */
+export function headersFrom({ content_type, headers, user_meta }: Attributes): Record<string, string> {
+  const user = Object.entries(user_meta ?? {}).map(([name, text]) => [`${USER_META}${name.toLowerCase()}`, text] as const);
+  const all = [['content-type', content_type || undefined] as const, ...Object.entries(headers ?? {}), ...user];
+  return Object.fromEntries(all.flatMap(([name, text]) => (text === undefined ? [] : [[name, bytesOf(text)]])));
 }

@@ -1,10 +1,10 @@
 import type { ServerResponse } from 'node:http';
-import { checkedAttributes, type Attributes, type ObjectMeta, STORED_HEADERS } from '../objects/object-meta.js';
+import type { ObjectMeta } from '../objects/object-meta.js';
 import type { Content } from '../objects/object-staging.js';
 import type { ObjectStore } from '../objects/object-store.js';
 import type { Payload } from '../protocol/payload.js';
 import { S3Error } from '../protocol/s3-error.js';
-import { type S3Request, textOf } from '../protocol/s3-request.js';
+import type { S3Request } from '../protocol/s3-request.js';
 import { element, NAMESPACE, XML_DECLARATION, type XmlFields } from '../protocol/xml.js';
 
 /** An authorized request, with the objects of its bucket. */
@@ -21,7 +21,6 @@ export interface Exchange {
 /** Of one upload, part or copy, as in S3. */
 const CONTENT_BYTES_MAX = 5 * 1024 ** 3;
 const KEEP_ALIVE_MS = 10_000;
-export const USER_META = 'x-amz-meta-';
 
 export const quoted = ({ etag }: Pick<ObjectMeta, 'etag'>): string => `"${etag}"`;
 export const isoTime = (time: string): string => new Date(time).toISOString();
@@ -59,19 +58,4 @@ export function sized({ bytes, chunks }: Payload): Content {
   if (bytes === undefined) throw new S3Error('MissingContentLength', 'The request needs a Content-Length');
   if (bytes > CONTENT_BYTES_MAX) throw new S3Error('EntityTooLarge', 'One request may write 5 GiB. Use a multipart upload');
   return { bytes, chunks };
-}
-
-/** @throws S3Error */
-export function attributesFrom({ headers }: S3Request): Attributes {
-  const user = [...headers].flatMap(([name, value]) => (name.startsWith(USER_META) ? [[name.slice(USER_META.length), textOf(value)]] : []));
-  const stored = STORED_HEADERS.flatMap((name) => {
-    const given = headers.get(name) ?? '';
-    const value = name === 'content-encoding' ? given.replace(/^aws-chunked(, ?|$)|, ?aws-chunked/, '') : given;
-    return value === '' ? [] : [[name, textOf(value)]];
-  });
-  return checkedAttributes({
-    content_type: textOf(headers.get('content-type') ?? '') || undefined,
-    user_meta: user.length === 0 ? undefined : Object.fromEntries(user),
-    headers: stored.length === 0 ? undefined : Object.fromEntries(stored),
-  });
 }

@@ -1,12 +1,12 @@
 import { pipeline } from 'node:stream/promises';
-import { attributesOf, type ObjectMeta, STORED_HEADERS } from '../objects/object-meta.js';
+import { attributesFrom, attributesOf, type ObjectMeta, STORED_HEADERS, USER_META } from '../objects/object-meta.js';
 import { keyError, requireNewKey } from '../objects/object-names.js';
 import type { OpenObject } from '../objects/object-store.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { bytesOf, cut, decoded, type S3Request, textOf } from '../protocol/s3-request.js';
 import { childrenOf, childText, readXml, type XmlFields } from '../protocol/xml.js';
 import { isUnchanged, noSuchKey, preconditionFailed, rangeOf, writeCondition } from './conditions.js';
-import { attributesFrom, type Exchange, isoTime, patiently, quoted, sendResult, sized, USER_META } from './exchange.js';
+import { type Exchange, isoTime, patiently, quoted, sendResult, sized } from './exchange.js';
 
 const DELETIONS_MAX = 1000;
 

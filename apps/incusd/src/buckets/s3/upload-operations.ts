@@ -1,3 +1,4 @@
+import { attributesFrom } from '../objects/object-meta.js';
 import { type Expected, MultipartUploads, PARTS_MAX, type Upload } from '../objects/multipart-uploads.js';
 import { requireNewKey } from '../objects/object-names.js';
 import { isChecksumHeader, JoinedChecksum } from '../protocol/checksums.js';
@@ -5,7 +6,7 @@ import { S3Error } from '../protocol/s3-error.js';
 import { type S3Request, wholeNumber } from '../protocol/s3-request.js';
 import { childrenOf, childText, readXml } from '../protocol/xml.js';
 import { rangeOf, writeCondition } from './conditions.js';
-import { attributesFrom, type Exchange, isoTime, patiently, quoted, sendResult, sized } from './exchange.js';
+import { type Exchange, isoTime, patiently, quoted, sendResult, sized } from './exchange.js';
 import { pageSize } from './list-operations.js';
 import { withCopySource } from './object-operations.js';
 

@@ -124,6 +124,8 @@ export class PoolScan {
 
   /** A damaged volume does not stop the scan, so that all problems are reported together. */
   private async unknownVolumes(pool: string, usable: UsablePool): Promise<Found> {
+    // As in Incus: a gateway does not tell which of its buckets were ours, nor in which project.
+    if (usable.driver.buckets !== undefined) return { volumes: [], problems: [] };
     const volumes: (FoundInstance | FoundVolume | FoundBucket)[] = [];
     const problems: string[] = [];
     const half = new Set(

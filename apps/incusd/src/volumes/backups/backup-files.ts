@@ -82,6 +82,12 @@ export class BackupFiles {
     await removeIfEmpty(this.folder(place));
   }
 
+  /** @param directory Below INCUS_DIR/backups. */
+  async placesIn(directory: string): Promise<BackupPlace[]> {
+    const names = await ifPresent(readdir(join(this.folders.path('backups'), directory)));
+    return (names ?? []).map((name) => `${directory}/${name}` as BackupPlace);
+  }
+
   /** Removes all backups of one owner. Safe to repeat. */
   async removeAll(place: BackupPlace): Promise<void> {
     if (lstatSync(this.folder(place), { throwIfNoEntry: false }) !== undefined)

@@ -40,6 +40,8 @@ export interface BackupKind<O extends BackupOwner = BackupOwner> {
   place(owner: O): BackupPlace;
   /** Whether the owner goes to a different member without its backups. Their records then stay although their files are missing. */
   changesMember?(owner: O): boolean;
+  /** The member that keeps the file of a new backup, if the owner belongs to no member. */
+  holder?(view: View, owner: O): number | undefined;
   /** For people: `default/web1`. */
   shown(owner: O): string;
   /** The owner's address below `/1.0`, segments unescaped. */

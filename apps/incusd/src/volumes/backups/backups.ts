@@ -124,6 +124,7 @@ export class Backups {
           expiresAt: backupExpiry(wanted.expiresAt),
           withoutSnapshots: wanted.withoutSnapshots,
           optimizedStorage: optimized,
+          holderId: kind.holder?.(tx, kind.owner(tx, ownerId)),
         }),
       );
       undo.add('remove the row', () => this.store.transaction((tx) => kind.table.delete(tx, backupId)));

@@ -1,9 +1,10 @@
-import { createHash, createHmac } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { BackupTarget } from '@incus/api/values/backup-target.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { readText, type WebClient } from '@incus/client/web/web-client.js';
+import { signedRequest } from '@incus/drivers/storage/transport/s3-signing.js';
 
 export interface S3Request {
   readonly method: 'DELETE' | 'POST' | 'PUT';
@@ -92,21 +93,9 @@ export class S3Object {
 
   private async exchange({ method, query, body, hash = sha256(body), signal }: S3Request): Promise<S3Reply> {
     const { bucket_name: bucket, path: key, access_key: accessKey, secret_key: secretKey } = this.target;
-    const path = `/${[bucket, ...key.split('/')].map(escaped).join('/')}`;
-    const search = Object.keys(query)
-      .sort()
-      .map((name) => `${name}=${escaped(query[name] ?? '')}`)
-      .join('&');
-    const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
-    const signed = { host: this.origin.host, 'x-amz-content-sha256': hash, 'x-amz-date': time };
-    const names = Object.keys(signed).join(';');
-    const canonical = [method, path, search, ...Object.entries(signed).map(([name, value]) => `${name}:${value}`), '', names, hash];
-    const scope = [time.slice(0, 8), this.region, 's3', 'aws4_request'];
-    const text = ['AWS4-HMAC-SHA256', time, scope.join('/'), sha256(canonical.join('\n'))].join('\n');
-    const signature = [...scope, text].reduce(hmac, Buffer.from(`AWS4${secretKey}`)).toString('hex');
-    const authorization = `AWS4-HMAC-SHA256 Credential=${accessKey}/${scope.join('/')}, SignedHeaders=${names}, Signature=${signature}`;
-    const url = `${this.origin.origin}${path}${search === '' ? '' : `?${search}`}`;
-    const reply = await this.web.exchange(url, { method, headers: { ...signed, authorization }, body, signal });
+    const request = { method, host: this.origin.host, path: `/${bucket}/${key}`, query, hash };
+    const { target, headers } = signedRequest(request, { accessKey, secretKey, region: this.region });
+    const reply = await this.web.exchange(`${this.origin.origin}${target}`, { method, headers, body, signal });
     return { status: reply.statusCode ?? 0, etag: reply.headers.etag ?? '', xml: await readText(reply, REPLY_BYTES_MAX) };
   }
 }
@@ -124,7 +113,4 @@ export const elementOf = (xml: string, name: string): string =>
 const regionOf = (host: string): string =>
   /(?:^|\.)s3[.-](?:(?:dualstack|fips)\.)*([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com$/.exec(host)?.[1] ?? 'us-east-1';
 
-const escaped = (text: string): string =>
-  encodeURIComponent(text).replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 const sha256 = (data: Buffer | string): string => createHash('sha256').update(data).digest('hex');
-const hmac = (key: Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();

@@ -17,6 +17,9 @@ export const minioObstacle = (bucket: string): Finding =>
 export function adjustBuckets(taken: Connection, source: SourceDatabase, { kind, version }: SourceFacts): Finding[] {
   // Incus copies these from the pool's presets, although buckets have no snapshots.
   taken.run("DELETE FROM storage_buckets_config WHERE key LIKE 'snapshots.%'");
+  // Incus does not record which member has the backup of a remote bucket.
+  taken.run(`UPDATE storage_buckets_backups SET node_id = (SELECT id FROM nodes) WHERE (SELECT COUNT(*) FROM nodes) = 1
+    AND storage_bucket_id IN (SELECT id FROM storage_buckets WHERE node_id IS NULL)`);
   const local = taken.all<{ name: string }>('SELECT DISTINCT name FROM storage_buckets WHERE node_id IS NOT NULL ORDER BY name');
   if (local.length === 0) return [];
   const schema = source.all<{ version: number }>('SELECT MAX(version) AS version FROM schema')[0]?.version ?? 0;

@@ -2,7 +2,7 @@ import { Fault } from '@incus/base/fault.js';
 import type { ProcessResult } from '../../host/process.js';
 import { run } from '../programs/programs.js';
 
-export type CephProgram = 'ceph' | 'rados' | 'rbd';
+export type CephProgram = 'ceph' | 'rados' | 'radosgw-admin' | 'rbd';
 
 export interface CephOptions {
   /** Default: a minute. */
