@@ -11,6 +11,7 @@ import { btrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
 import { cephfsDriver } from '@incus/drivers/storage/cephfs/cephfs.driver.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { lvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
+import { cephDriver } from '@incus/drivers/storage/rbd/rbd.driver.js';
 import { zfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
@@ -32,6 +33,7 @@ const POOL_SIZE = '600MiB';
 const NOTE_AT = 8 * MIB;
 
 export const KINDS: Readonly<Record<string, Kind>> = {
+  ceph: { driver: 'ceph', config: { 'ceph.osd.pg_num': '4', 'volume.size': '320MiB' }, hasLimits: true },
   dir: { driver: 'dir', config: {}, hasLimits: false },
   btrfs: { driver: 'btrfs', config: { size: POOL_SIZE }, hasLimits: true },
   cephfs: { driver: 'cephfs', config: {}, configOf: (pool) => ({ source: `suite/pools/${pool}` }), hasLimits: false },
@@ -54,7 +56,7 @@ export interface Place {
 }
 
 /** These create a driver for a version that is already known. */
-const FOR_VERSION: Readonly<Record<string, typeof btrfsDriver>> = { btrfs: btrfsDriver, lvm: lvmDriver, zfs: zfsDriver };
+const FOR_VERSION: Readonly<Record<string, typeof btrfsDriver>> = { btrfs: btrfsDriver, ceph: cephDriver, lvm: lvmDriver, zfs: zfsDriver };
 /** Asked for once: each program takes its time in an emulated machine. */
 const versions = new Map<string, string>();
 

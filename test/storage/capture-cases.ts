@@ -14,7 +14,7 @@ const FILES: VolumeSpec = { type: 'custom', diskName: 'default_f', config: { siz
 const DISK: VolumeSpec = { type: 'custom', diskName: 'default_d', content: 'block', config: { size: '16MiB' } };
 const MACHINE: VolumeSpec = { type: 'virtual-machine', diskName: 'v', config: { size: '16MiB', 'size.state': '16MiB' } };
 const SUBJECTS = { files: FILES, 'a block volume': DISK, 'a virtual machine': MACHINE };
-const WITH_CAPTURES = ['btrfs', 'zfs', 'lvm'];
+const WITH_CAPTURES = ['ceph', 'btrfs', 'zfs', 'lvm'];
 
 const capture = async (bed: Bed, volume: VolumeSpec): Promise<Capture> =>
   (await bed.driver.snapshots.capture(bed.pool, volume, never)) ?? assert.fail('the pool made no capture');
@@ -24,6 +24,13 @@ async function objectsIn(bed: Bed): Promise<string[]> {
   await bed.driver.settled(bed.pool);
   const { name, path, driver } = bed.pool;
   const mounts = await mountPointsBelow(path);
+  if (driver === 'ceph')
+    return [
+      ...mounts,
+      ...ask('rbd', 'ls', '--long', name)
+        .split('\n')
+        .map((line) => line.replace(/ .*/, '')),
+    ].sort();
   if (driver === 'lvm') return [...mounts, ...ask('lvs', '--noheadings', '-o', 'name', name).trim().split(/\s+/)].sort();
   if (driver === 'btrfs') return [...mounts, ...(ask('btrfs', 'subvolume', 'list', path).match(/ path .*/g) ?? [])].sort();
   // ZFS pools get their directories on demand, and keep them.

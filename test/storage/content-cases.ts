@@ -23,14 +23,14 @@ type BringsNoFiles =
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
   | `volumes.${'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
-  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture' | 'mark'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */
 type BetweenMembers = `replicas.${string}`;
 
-/** A VM's volume has no files of its user. `hole-cases.ts` tries this method with a link. */
-type ForVmsOnly = 'volumes.copyWithBlankDisk';
+/** A VM's volume has no files of its user. `hole-cases.ts` tries the copy with a link. */
+type ForVmsOnly = `volumes.${'copyWithBlankDisk' | 'borrow' | 'lend'}`;
 
 interface Trip {
   readonly bed: Bed;

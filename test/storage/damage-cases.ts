@@ -10,7 +10,11 @@ import { ask } from './key-cases.js';
 /** One damaged or locked volume does not stop its pool, and is named when it is used. */
 export const DAMAGE_CASES: readonly Case[] = [
   { name: 'damage: a leftover that cannot be removed does not stop its pool', kinds: ['dir', 'btrfs'], run: leftovers },
-  { name: 'damage: a broken file system is named, and restored from its snapshot', kinds: ['zfs', 'lvm', 'lvm-thick'], run: broken },
+  {
+    name: 'damage: a broken file system is named, and restored from its snapshot',
+    kinds: ['ceph', 'zfs', 'lvm', 'lvm-thick'],
+    run: broken,
+  },
   { name: 'damage: keys are loaded, and a locked volume is named', kinds: ['zfs'], run: locked },
 ];
 

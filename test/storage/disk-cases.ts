@@ -62,7 +62,10 @@ export async function machinesAreClones(bed: Bed): Promise<void> {
   await bed.driver.images.createVolume(bed.pool, other, unified, ignore, never);
   await bed.driver.settled(bed.pool);
   assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
-  assert.equal(existsSync(join(bed.pool.path, 'images', unified.fingerprint)), bed.pool.config['lvm.use_thinpool'] !== 'false');
+  assert.equal(
+    existsSync(join(bed.pool.path, 'images', unified.fingerprint + (bed.kind.driver === 'ceph' ? '_ext4' : ''))),
+    bed.pool.config['lvm.use_thinpool'] !== 'false',
+  );
   await bed.driver.images.delete(bed.pool, unified.fingerprint);
   await rm(folder, { recursive: true });
 }

@@ -13,6 +13,8 @@ export interface Case {
   readonly name: string;
   readonly run: (bed: Bed) => Promise<void>;
   readonly needsLimits?: boolean;
+  /** The pool is on disks of this host, which Ceph is not. */
+  readonly needsDisks?: boolean;
   /** The kinds of pools that have the feature. Default: all. */
   readonly kinds?: readonly string[];
 }
@@ -172,8 +174,8 @@ export const CASES: readonly Case[] = [
   { name: 'disks are copied with their snapshots, and travel to files and back', run: disksTravel },
   { name: 'volumes travel to another pool, and are refreshed there', run: travels },
   { name: 'a pool is whole after a restart of the daemon and of the machine', run: survives },
-  { name: 'a pool can have a disk of its own', needsLimits: true, run: livesOnDisk },
-  { name: 'a full pool refuses, and stays as it was', needsLimits: true, run: refusesWhenFull },
+  { name: 'a pool can have a disk of its own', needsLimits: true, needsDisks: true, run: livesOnDisk },
+  { name: 'a full pool refuses, and stays as it was', needsLimits: true, needsDisks: true, run: refusesWhenFull },
 ];
 
 async function travels(bed: Bed): Promise<void> {

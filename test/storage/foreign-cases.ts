@@ -75,6 +75,7 @@ async function unknownSnapshots(bed: Bed): Promise<void> {
   const { name, path } = bed.pool;
   const place = join(path, 'custom-snapshots/default_v/manual');
   const creation = {
+    ceph: `rbd snap create --no-progress ${name}/custom_default_v@snapshot_manual`,
     dir: `mkdir ${place}`,
     cephfs: `mkdir ${bed.pathOf(volume, '.snap/manual')}`,
     btrfs: `btrfs subvolume snapshot -r ${bed.pathOf(volume)} ${place}`,

@@ -42,10 +42,11 @@ async function make(bed: Bed, volume: VolumeSpec, pieces: readonly { at: number;
   return path;
 }
 
-/** @returns 0 for LVM without a thin pool, which has no holes. */
+/** @returns 0 for LVM without a thin pool, which has no holes, and for Ceph, which counts whole objects of 4 MiB. */
 async function allocatedBytes(bed: Bed, path: string): Promise<number> {
   const found = await stat(path);
   if (found.isFile()) return found.blocks * 512;
+  if (bed.kind.driver === 'ceph') return 0;
   if (bed.kind.driver === 'zfs') {
     const dataset = said('/lib/udev/zvol_id', path);
     said('zpool', 'sync', dataset.split('/')[0] ?? '');

@@ -17,7 +17,7 @@ const mountOf = async (bed: Bed, volume: VolumeSpec): Promise<MountEntry> =>
   (await readMounts()).find(({ mountPoint }) => mountPoint === bed.pathOf(volume)) ?? assert.fail('not mounted');
 
 export const KEY_CASES: readonly Case[] = [
-  { name: 'keys: volumes keep their file system and mount options', kinds: ['zfs', 'lvm'], run: fileSystems },
+  { name: 'keys: volumes keep their file system and mount options', kinds: ['ceph', 'zfs', 'lvm'], run: fileSystems },
   { name: 'keys: quotas, reservations and block sizes', kinds: ['zfs'], run: datasetKeys },
   { name: 'keys: disks and volumes in block mode reserve their size', kinds: ['zfs'], run: zvolReservations },
   { name: 'keys: mirrors, and copies that are no clones', kinds: ['zfs'], run: zfsPoolKeys },

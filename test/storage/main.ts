@@ -81,7 +81,8 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       CAPTURE_CASES,
     ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
-    const cases = [...own, ...CASES.filter(({ needsLimits }) => kind.hasLimits || needsLimits !== true), ...CRASHES];
+    const fitting = CASES.filter(({ needsLimits, needsDisks }) => (kind.hasLimits || !needsLimits) && (name !== 'ceph' || !needsDisks));
+    const cases = [...own, ...fitting, ...CRASHES];
     for (const one of (name === 'cephfs' ? CEPHFS_CASES : cases).filter((candidate) => new RegExp(match).test(candidate.name))) {
       const passed = await tell(one.name, async () => {
         await one.run(bed);

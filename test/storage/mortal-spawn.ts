@@ -14,16 +14,16 @@ interface Life {
 const lives = new AsyncLocalStorage<Life>();
 
 /** What only looks changes nothing: between that and the program before there is no moment of its own. */
-const LOOKING = new Set(['list', 'get', 'version']);
+const LOOKING = /^(list|get|version|ls|info|status|children|diff|du|snap ls|lock info) /;
 const CHANGING = new Set([
   ...['btrfs', 'zfs', 'zpool', 'lvcreate', 'lvremove', 'lvrename', 'lvchange', 'lvextend', 'lvreduce', 'mkfs.ext4', 'resize2fs', 'tune2fs'],
-  ...['mkdir', 'rmdir', 'install', 'mv', 'ln', 'setfattr'],
+  ...['mkdir', 'rmdir', 'install', 'mv', 'ln', 'setfattr', 'rbd', 'rados'],
   ...['mount', 'umount', 'sync', 'cp', 'rm', 'tar', 'chattr', 'incus-sidecar', 'blkdiscard'],
 ]);
 
 export function spawn(program: string, argv: readonly string[], options: SpawnOptions): ChildProcess {
   const life = lives.getStore();
-  const isMoment = CHANGING.has(program.slice(program.lastIndexOf('/') + 1)) && !LOOKING.has(argv[0] ?? '');
+  const isMoment = CHANGING.has(program.slice(program.lastIndexOf('/') + 1)) && !LOOKING.test(`${argv.join(' ')} `);
   if (life !== undefined && (isMoment || life.programsLeft === 0)) {
     if (life.programsLeft > 0) life.programsLeft--;
     if (life.programsLeft === 0) {

@@ -48,7 +48,14 @@ const NOTED = join(import.meta.dirname, 'passed.generated.json');
 /** Under emulation, on a busy machine. */
 const LIMIT_MS = 3 * 3600 * 1000;
 /** @type {Record<string, string[]>} */
-const MODULES = { btrfs: ['btrfs'], zfs: ['zfs'], lvm: ['dm-mod', 'dm-thin-pool'], 'lvm-thick': ['dm-mod'], cephfs: ['ceph'] };
+const MODULES = {
+  btrfs: ['btrfs'],
+  zfs: ['zfs'],
+  lvm: ['dm-mod', 'dm-thin-pool'],
+  'lvm-thick': ['dm-mod'],
+  cephfs: ['ceph'],
+  ceph: ['rbd'],
+};
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -94,7 +101,7 @@ if (values.exchange) {
   );
 }
 
-const needsCeph = kinds.includes('cephfs');
+const needsCeph = kinds.some((kind) => kind.startsWith('ceph'));
 if (needsCeph) await enterOwnNetwork();
 const image = needsCeph ? 'shared' : 'storage';
 const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
@@ -148,7 +155,7 @@ async function compareSpeed() {
     if (!times.has(name)) times.set(name, { ours: [], stock: [] });
     times.get(name)?.[server].push(ms);
   };
-  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], 11];
+  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], positionals.includes('ceph') ? 3 : 11];
   const isDone = await speedInMachine(pools, modulesOf(pools), { stock: join(cache, 'stock-incus'), rounds, onTime });
   /** @param {readonly number[]} all */
   const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1] ?? NaN;

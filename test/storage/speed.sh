@@ -23,7 +23,8 @@ done
 for kind in $KINDS; do
   for server in ours stock; do
     # Names of groups and datasets are those of the pool.
-    client "$server" storage create "$server-$kind" "$kind" size=1GiB
+    if [ "$kind" = ceph ]; then keys=(ceph.osd.pg_num=4 volume.size=64MiB); else keys=(size=1GiB); fi
+    client "$server" storage create "$server-$kind" "$kind" "${keys[@]}"
     # The image is unpacked for the first one.
     client "$server" create busybox first --storage "$server-$kind"
     client "$server" delete first

@@ -6,10 +6,12 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
+import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 
 /**
  * @import { MachineOptions } from './machine.mjs'
+ * @typedef {MachineOptions & { folders?: Record<string, string>, onLine?: (line: string) => void }} ScriptOptions
  * @typedef {{ kind: string, what: string, server: 'ours' | 'stock', ms: number }} Timing
  */
 
@@ -59,6 +61,12 @@ export function takeoverInMachine(source, kinds, modules, match) {
   const stock = source === 'lxd' ? stockLxd(cache) : stockIncus(cache);
   if (stock === undefined) throw new Error(`There is no ${source} for this machine`);
   const killAt = STEPS.filter((step) => new RegExp(match).test(step)).join(' ');
+  if (kinds.includes('ceph'))
+    return inMachine('takeover-ceph.sh', '', {
+      ...LEAN,
+      modules: [...modules, 'bridge', 'veth', 'overlay'],
+      folders: { stock: join(cache, 'stock-incus') },
+    });
   return inMachine('takeover.sh', `SOURCE=${source} KINDS='${kinds.join(' ')}' KILL_AT='${killAt}'`, {
     modules: [...modules, 'bridge', 'veth', 'overlay', 'kvm_amd', 'vhost_vsock'],
     memoryMib: 4096,
@@ -226,10 +234,19 @@ export function zfsPeersInMachine(parts) {
  * Runs a script with the installed product.
  * @param {string} script
  * @param {string} variables
- * @param {MachineOptions & { folders?: Record<string, string>, onLine?: (line: string) => void }} options
+ * @param {ScriptOptions} options With the module `rbd`, the machine gets a Ceph cluster.
  * @returns Whether it succeeded.
  */
-async function inMachine(script, variables, { folders = {}, onLine = (line) => console.log(line), ...machine }) {
+async function inMachine(script, variables, options) {
+  if (!options.modules.includes('rbd')) return inOwnMachine(script, variables, options);
+  await enterOwnNetwork();
+  return withCephOutside(({ hardware, fill }) =>
+    inOwnMachine(script, variables, { ...options, image: 'shared', hardware: [...(options.hardware ?? []), ...hardware] }, fill),
+  );
+}
+
+/** @param {string} script @param {string} variables @param {ScriptOptions} options @param {(payload: string) => Promise<void>} [fill] */
+async function inOwnMachine(script, variables, { folders = {}, onLine = (line) => console.log(line), ...machine }, fill) {
   const payload = await mkdtemp(join(tmpdir(), 'incus-ts-tour-'));
   try {
     const packages = join(payload, 'packages');
@@ -244,6 +261,7 @@ async function inMachine(script, variables, { folders = {}, onLine = (line) => c
     await copyFile(join(import.meta.dirname, script), join(payload, script));
     for (const [name, folder] of Object.entries(folders))
       await cp(folder, join(payload, name), { recursive: true, verbatimSymlinks: true });
+    await fill?.(payload);
     await writeFile(join(payload, 'tour'), `${variables} exec bash /payload/${script}\n`);
     const { status, console: said } = await runInMachine({ ...machine, payload, command: 'tour', limitMs: LIMIT_MS }, onLine);
     if (status === undefined) console.log(said.slice(-4000));

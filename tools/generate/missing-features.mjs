@@ -61,7 +61,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Ceph RBD and clustered LVM. If their tools are not installed, the status is 400',
+    feature: 'Clustered LVM. If its tools are not installed, the status is 400',
     instead: 'Use [a different driver](storage.md). For shared storage, use [`dir.shared`](clusters.md#healing)',
     messages: ['storage driver'],
   },
@@ -70,6 +70,12 @@ export const MISSING_FEATURES = [
     feature: '`storage.images_volume` and `storage.backups_volume` on [CephFS](cephfs.md); changing the files of its snapshots',
     instead: 'Use a volume in a different pool',
     messages: ["the server's images and backups", 'changing the files of a CephFS snapshot'],
+  },
+  {
+    area: 'Storage',
+    feature: 'Live migration of a VM with a TPM on `ceph`, and of a VM with disks on `lvmcluster`',
+    instead: 'Move it with `--stateless`, which copies no data either',
+    messages: ['live migration of a VM with a TPM in pool', 'live migration with disks in pool'],
   },
   {
     area: 'Storage',

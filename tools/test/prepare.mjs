@@ -8,6 +8,7 @@ import { delimiter, dirname, join } from 'node:path';
 import {
   backupServers,
   BUILD_PACKAGES,
+  CEPH_PACKAGES,
   ensurePackages,
   ensureSubordinateIds,
   isDebian,
@@ -48,7 +49,7 @@ const STEPS = {
   },
   'Debian packages'() {
     if (!isDebianRoot) return;
-    ensurePackages([...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES], say);
+    ensurePackages([...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES, ...CEPH_PACKAGES], say);
     ensureSubordinateIds(say);
     // Before an image is made, which would create it for root only: unprivileged containers run the stock programs in it.
     mkdirSync(cache, { recursive: true });

@@ -13,6 +13,7 @@ import { HealingService } from './healing/healing.service.js';
 import { LeaseKeeper } from './healing/lease-keeper.js';
 import { LeaseRenewer } from './healing/lease-renewer.js';
 import { SharedInstances } from './healing/shared-instances.js';
+import { SilentPools } from './healing/silent-pools.js';
 import { EventTargets } from './events/targets/event-targets.service.js';
 import { GuestApiListener } from './guest-api/guest-api-listener.js';
 import { MachineApi } from './guest-api/machine-api.js';
@@ -248,6 +249,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(UnhealthyRestarts),
     nest.get(BackupScheduler),
     nest.get(HealingService),
+    nest.get(SilentPools),
     nest.get(OperationHistory),
     { start: () => nest.get(InterruptedTrials).startAgain(lifecycle.stopping) },
     {

@@ -9,7 +9,7 @@ import { fileSystemFindings } from './files/file-systems.js';
 import { type Finding, obstacle } from '@incus/db/takeover/finding.js';
 import { inspect } from './checks/inspect.js';
 import { requireOvn } from './ovn/overlay-networks.js';
-import { clonedSnapshots, ownerFindings, shiftedTrees } from './host/shifted-owners.js';
+import { clonedSnapshots, ownerFindings, shiftedInCeph, shiftedTrees } from './host/shifted-owners.js';
 import { socketUsers } from './checks/socket-users.js';
 import { readSource, type SourceServer } from './host/source-server.js';
 
@@ -42,6 +42,7 @@ export async function dryRun(
         ...(await overlayFindings(global, local)),
         ...(await inspect(file, source, paths, site.drivers, nodeId)),
         ...clonedSnapshots(trees, global),
+        ...shiftedInCeph(trees, global),
         ...(await ownerFindings(trees, paths.sidecar)),
       ],
       content: contentOf(global),

@@ -6,6 +6,7 @@ import { ROOT } from '../root.js';
 
 const SUBNET = '10.0.0';
 const BRIDGE = 'br0';
+const HERE = 199;
 const SLOW_SWITCH = join(ROOT, 'test/harness/daemons/slow-switch.c');
 
 /** What is wrong with the network as one machine has it. */
@@ -42,6 +43,15 @@ export class Lan {
 
   address(at: number): string {
     return `${SUBNET}.${at + 1}`;
+  }
+
+  /** Plugs the network of this process into the switch. @returns its number, for {@link address} and as the sender in {@link cut} */
+  plugHere(): number {
+    ip('link', 'add', this.prefix, 'type', 'veth', 'peer', 'name', 'here', 'netns', this.switch);
+    ip('-n', this.switch, 'link', 'set', 'here', 'master', BRIDGE, 'up');
+    ip('address', 'add', `${this.address(HERE)}/24`, 'dev', this.prefix);
+    ip('link', 'set', this.prefix, 'up');
+    return HERE;
   }
 
   /** Program and arguments that run a program on a machine, in the same process. */

@@ -13,10 +13,12 @@ import { FailoverController } from './failover.controller.js';
 import { Failovers } from './failovers.js';
 import { FenceWait } from './fence-wait.js';
 import { ManualFailover } from './manual-failover.js';
+import { PoolAnswersController } from './pool-answers.controller.js';
+import { SilentPools } from './silent-pools.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ServerModule, StorageModule],
-  controllers: [FailoverController],
-  providers: [Failovers, ManualFailover, FenceWait, LeaseKeeper, HealingService, LeaseRenewer, SharedInstances],
+  controllers: [FailoverController, PoolAnswersController],
+  providers: [Failovers, ManualFailover, FenceWait, LeaseKeeper, HealingService, LeaseRenewer, SharedInstances, SilentPools],
 })
 export class HealingModule {}

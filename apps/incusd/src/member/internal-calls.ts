@@ -251,6 +251,14 @@ export const INTERNAL_CALLS = {
     reply: operation,
     isRepeatable: false,
   },
+  /** @returns Whether the storage of a pool answers the member. */
+  poolAnswers: {
+    method: 'POST',
+    path: '/internal/cluster/pools/answers',
+    request: z.object({ pool: text }),
+    reply: json<boolean>(),
+    isRepeatable: true,
+  },
   instanceStep: {
     method: 'POST',
     path: '/internal/cluster/instances/step',

@@ -216,6 +216,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   glances: 20,
   health: 19,
   ownSettings: 21,
+  poolAnswers: 23,
   supportFiles: 19,
   usage: 20,
 };

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findFence } from '@incus/db/repositories/nodes-leases.repository.js';
 import {
   findVolumeById,
@@ -14,6 +14,7 @@ import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import { Log } from '../log.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
+import { capabilitiesOf } from '../volumes/usable-pool.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { KnownPools } from './known-pools.js';
 import { PoolMounts } from './pool-mounts.js';
@@ -29,6 +30,8 @@ import { VolumeTurns } from './volume-turns.js';
 export class HeldVolumes {
   private unwatch: (() => void) | undefined;
   private readonly releases: Retries<number>;
+  private readonly arriving = new Set<number>();
+  private readonly loans = new Map<number, StorageVolumeRecord>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -54,13 +57,31 @@ export class HeldVolumes {
   /** Makes a volume usable on this member. @throws Fault `conflict` while a different member uses it */
   async activate(volume: StorageVolumeRecord): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    const former = volume.nodeId === this.thisMember.id || !isExclusivePool(spec) ? undefined : await this.take(volume.id);
+    const isElsewhere = volume.nodeId !== this.thisMember.id && isExclusivePool(spec);
+    const isForMany = volume.contentType === 'iso' || isTrue(volume.config['security.shared']);
+    if (isElsewhere && capabilitiesOf({ driver, spec }).lendsDisks === true && (isForMany || this.arriving.has(volume.id))) {
+      this.loans.set(volume.id, volume);
+      return driver.volumes.borrow?.(spec, refOf(volume));
+    }
+    const former = isElsewhere ? await this.take(volume.id) : undefined;
     try {
       await driver.volumes.activate(spec, refOf(volume));
     } catch (error) {
       if (former !== undefined) await this.giveBack(volume.id, former);
       throw error;
     }
+  }
+
+  /** Until {@link settleArrival}, the volume stays with the member from which its VM is being live-migrated. */
+  expectArrival({ id }: StorageVolumeRecord): void {
+    this.arriving.add(id);
+  }
+
+  /** @param isHere Whether the VM belongs to this member in the end. */
+  async settleArrival(volume: StorageVolumeRecord, isHere: boolean): Promise<void> {
+    const wasExpected = this.arriving.delete(volume.id);
+    if (isHere) await this.activate(volume);
+    else if (wasExpected && volume.contentType !== 'iso' && !isTrue(volume.config['security.shared'])) this.release(volume);
   }
 
   /** @returns the member that had it */
@@ -85,13 +106,18 @@ export class HeldVolumes {
       const hasLeft =
         table === 'storage_volumes' && before?.['node_id'] === this.thisMember.id && after?.['node_id'] !== this.thisMember.id;
       if (hasLeft && after !== undefined) this.release(this.store.readNow((view) => findVolumeById(view, Number(after['id']))));
+      const loan = table === 'storage_volumes' ? this.loans.get(Number(before?.['id'])) : undefined;
+      if (loan === undefined || after?.['name'] === loan.name) continue;
+      // Its holder has deleted or renamed it.
+      this.loans.delete(loan.id);
+      this.release(loan);
     }
   }
 
   private releaseAll(): void {
     for (const pool of [...this.known.byName().values()].filter(isExclusivePool))
       for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name)))
-        if (volume.nodeId !== this.thisMember.id) this.release(volume);
+        if (volume.nodeId !== this.thisMember.id && !this.loans.has(volume.id)) this.release(volume);
   }
 
   private release(volume: StorageVolumeRecord | undefined): void {

@@ -68,6 +68,16 @@ export interface InstanceVolumes {
   release(volume: InstanceVolume): Promise<void>;
   /** Undoes a restore that a lost member left unfinished, and links the volume on this member. */
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
+  /** Whether one member at a time holds a volume of the shared pool. */
+  isExclusive(volume: Pick<InstanceVolume, 'pool'>): boolean;
+  /** Whether the pool is shared, and the target of a live migration can open its disks while the source still uses them. */
+  servesTwoMembers(volume: Pick<InstanceVolume, 'pool'>): boolean;
+  /** At the source of a live migration on a shared pool. */
+  lend(volume: InstanceVolume): Promise<void>;
+  /** At its target, before the VM starts there. @param attached Its custom volumes. */
+  borrow(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
+  /** Before the VM resumes at either end, or after it has ended there. Waits until the other member has let go. Safe to repeat. */
+  settleLoan(volume: InstanceVolume, attached: readonly AttachedName[], resumes: boolean): Promise<void>;
   /** Activates the volume. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
   reach(volume: InstanceVolume): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
@@ -95,6 +105,9 @@ export interface FilledVolume extends Pick<VolumeKey, 'pool' | 'project' | 'name
 }
 
 /** A custom volume that is attached to an instance. */
+/** A custom volume as a device names it. `project` is the instance's. */
+export type AttachedName = Pick<VolumeKey, 'pool' | 'project' | 'name'>;
+
 export interface AttachedVolume {
   readonly content: VolumeContent;
   /** Absolute directory. */

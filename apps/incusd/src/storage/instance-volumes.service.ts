@@ -26,7 +26,7 @@ import { StoreOf } from '../store.port.js';
 import { capabilitiesOf } from '../volumes/usable-pool.js';
 import { HeldVolumes } from './held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
-import type { AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
+import type { AttachedName, AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { PoolMounts } from './pool-mounts.js';
 import { refOf as customRef } from './volume-names.js';
 import { VolumeTurns } from './volume-turns.js';
@@ -185,6 +185,42 @@ export class InstanceVolumesService implements InstanceVolumes {
     await driver.volumes.undoRestore({ ...spec, member: `${formerMember}` }, refOf(volume));
     if (isExclusivePool(spec)) await driver.volumes.activate(spec, refOf(volume));
     this.link(volume);
+  }
+
+  isExclusive({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
+    return isExclusivePool(this.mounts.usable(pool).spec);
+  }
+
+  servesTwoMembers({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
+    const { shared, exclusive, lendsDisks } = capabilitiesOf(this.mounts.usable(pool));
+    return shared && (exclusive !== true || lendsDisks === true);
+  }
+
+  async lend(volume: InstanceVolume): Promise<void> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    await driver.volumes.lend?.(spec, refOf(volume));
+  }
+
+  async borrow(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void> {
+    for (const one of this.heldAmong(attached)) this.held.expectArrival(one);
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    if (isExclusivePool(spec)) await driver.volumes.borrow?.(spec, refOf(volume));
+  }
+
+  async settleLoan(volume: InstanceVolume, attached: readonly AttachedName[], isHere: boolean): Promise<void> {
+    const isHeld = isHere && isExclusivePool(this.mounts.usable(volume.pool).spec);
+    await Promise.all([isHeld && this.reach(volume), ...this.heldAmong(attached).map((one) => this.held.settleArrival(one, isHere))]);
+  }
+
+  private heldAmong(attached: readonly AttachedName[]): StorageVolumeRecord[] {
+    return attached
+      .filter(({ pool }) => this.mounts.isUsable(pool) && isExclusivePool(this.mounts.usable(pool).spec))
+      .flatMap(({ pool, project, name }) =>
+        this.store.readNow(
+          (view) =>
+            findStorageVolume(view, { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name }) ?? [],
+        ),
+      );
   }
 
   async reach(volume: InstanceVolume): Promise<void> {

@@ -1,6 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { findFence } from '@incus/db/repositories/nodes-leases.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { findNodeById, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import { membersWithPool } from '@incus/db/repositories/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { FormerHolder, PoolSharing, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
@@ -31,12 +31,17 @@ export class SharedPool implements PoolSharing {
   async askAbout(member: string, volume: VolumeRef): Promise<FormerHolder> {
     // A member that is cut off still has the row, and would fence the member that has taken over.
     await this.store.caughtUp(MAJORITY_MS);
-    return this.store.readNow((view) => {
-      if (rowOf(view, this.pool, volume, this.thisMember.id) === undefined)
-        throw conflict(`Volume "${volume.diskName}" belongs to a different cluster member`);
-      const node = findNodeById(view, Number(member));
-      if (node === undefined || node.id === this.thisMember.id) return { name: node?.name ?? 'a former member', isLost: true };
-      return { name: node.name, isLost: findFence(view, node.id) !== undefined || !this.peers.isReachable(node) };
-    });
+    const node = this.store.readNow((view) => findNodeById(view, Number(member)));
+    const mayBeStranger = node === undefined || node.id === this.thisMember.id;
+    const isLost = mayBeStranger || (await this.cannotLetGo(node));
+    if (this.store.readNow((view) => rowOf(view, this.pool, volume, this.thisMember.id)) === undefined)
+      throw conflict(`Volume "${volume.diskName}" belongs to a different cluster member`);
+    return { name: node?.name ?? 'a former member', isLost, mayBeStranger };
+  }
+
+  private async cannotLetGo(node: NodeRecord): Promise<boolean> {
+    if (this.store.readNow((view) => findFence(view, node.id)) !== undefined || !this.peers.isReachable(node)) return true;
+    // A member that does not reply is asked again, until it counts as offline.
+    return !(await this.peers.call(node, 'poolAnswers', { pool: this.pool }, { timeoutMs: MAJORITY_MS }).catch(() => true));
   }
 }

@@ -6,10 +6,7 @@ import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { port } from '../port.js';
 
 /** Drivers of Incus that we do not implement. Like Incus, we first report a tool that they would need. */
-export const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([
-  ['ceph', { tools: ['ceph', 'rbd'], quote: "'" }],
-  ['lvmcluster', { tools: ['lvm', 'lvmlockctl', 'sanlock'] }],
-]);
+export const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([['lvmcluster', { tools: ['lvm', 'lvmlockctl', 'sanlock'] }]]);
 
 /** Where tools are looked for: the daemon's own PATH may be a short one. */
 const TOOL_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];

@@ -5,7 +5,7 @@ import { listStoragePools } from '@incus/db/repositories/storage-pools.repositor
 import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import { Connection } from '@incus/db/sqlite/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
-import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { PoolSharing, PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/layout/volume-layout.js';
 import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
@@ -34,7 +34,13 @@ async function poolsIn(file: string, paths: Paths, drivers: StorageDrivers, node
       const buckets = listBuckets(viewOf(database, 1), { pool: name, nodeId }).map((row) => ({ ...bucketRef(row), config: row.config }));
       const storedVolume = (ref: VolumeRef): VolumeSpec | undefined =>
         [...volumes, ...buckets].find(({ type, diskName }) => type === ref.type && diskName === ref.diskName);
-      const spec = { name, driver, config, path: join(paths.storagePools, name), member: `${nodeId}`, storedVolume };
+      const others = listStorageVolumes(viewOf(database, 1), name).flatMap((row) => (row.nodeId === nodeId ? [] : [refOf(row)]));
+      const sharing: PoolSharing = {
+        hasOtherMembers: () => true,
+        isElsewhere: (ref) => others.some(({ type, diskName }) => type === ref.type && diskName === ref.diskName),
+        askAbout: (member) => Promise.resolve({ name: `member ${member}`, isLost: false, mayBeStranger: true }),
+      };
+      const spec = { name, driver, config, path: join(paths.storagePools, name), member: `${nodeId}`, storedVolume, sharing };
       return { driver: await drivers.require(driver), spec };
     });
     return await Promise.all(pools);

@@ -10,7 +10,14 @@ import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { snapshotPath, volumePath } from '@incus/drivers/storage/layout/volume-layout.js';
 import { diskName } from '@incus/incusd-app/storage/volume-names.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
-import { type IdMapRow, snapshotsWithIdMaps, unshiftedPatch, volumesWithIdMaps, zfsPools } from '@incus/db/takeover/source-volumes.js';
+import {
+  cephPools,
+  type IdMapRow,
+  snapshotsWithIdMaps,
+  unshiftedPatch,
+  volumesWithIdMaps,
+  zfsPools,
+} from '@incus/db/takeover/source-volumes.js';
 
 /** A tree whose files belong to ids of the host, because the source had no idmapped mounts. */
 export interface ShiftedTree {
@@ -88,6 +95,17 @@ export function clonedSnapshots(trees: readonly ShiftedTree[], source: SourceDat
       ),
     ];
   });
+}
+
+/** Snapshots in Ceph cannot be changed. */
+export function shiftedInCeph(trees: readonly ShiftedTree[], source: SourceDatabase): Finding[] {
+  return cephPools(source).flatMap(({ name }) =>
+    trees.flatMap(({ snapshot }) => {
+      if (snapshot?.pool !== name) return [];
+      const about = `snapshot "${snapshot.diskName}/${snapshot.snapshot}" in storage pool "${name}"`;
+      return [obstacle(about, 'has shifted owners, which Ceph cannot change', 'Copy it to a new volume if you need it, and delete it')];
+    }),
+  );
 }
 
 const LANES = Math.max(2, availableParallelism());

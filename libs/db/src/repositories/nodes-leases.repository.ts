@@ -57,11 +57,16 @@ export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
  */
 export function takeInstance(tx: Tx, fence: Pick<FenceRecord, 'nodeId' | 'token'>, instanceId: number, toNodeId: number): void {
   if (findFence(tx, fence.nodeId)?.token !== fence.token) throw conflict('The member is back');
+  giveInstance(tx, fence.nodeId, instanceId, toNodeId);
+}
+
+/** As {@link takeInstance}, by its own member, in a pool that fences. */
+export function giveInstance(tx: Tx, fromNodeId: number, instanceId: number, toNodeId: number): void {
   const volume = tx.get<{ id: number }>(
     `SELECT v.id FROM storage_volumes v JOIN instances i ON i.project_id = v.project_id AND i.name = v.name AND i.node_id = v.node_id
      WHERE i.id = ? AND i.node_id = ? AND v.type IN (0, 3)`,
     instanceId,
-    fence.nodeId,
+    fromNodeId,
   );
   if (volume === undefined) throw conflict('The instance is on another member');
   refuseWitness(tx, toNodeId, 'instances');

@@ -1,5 +1,10 @@
 import type { SourceDatabase } from './source-database.js';
 
+/** The source gives a volume in a remote pool no member. The takeover gives it that of its instance, or else the first one. */
+export const MEMBER_OF_VOLUME = `COALESCE(v.node_id,
+  (SELECT x.node_id FROM instances x WHERE v.type IN (0, 3) AND x.project_id = v.project_id AND x.name = v.name),
+  (SELECT MIN(id) FROM nodes))`;
+
 /** A row of the source whose configuration has an id map. */
 export interface IdMapRow {
   readonly of: 'instance' | 'snapshot' | 'volume';
@@ -23,7 +28,7 @@ const VOLUMES = `SELECT v.id, s.name AS pool, s.driver, p.name AS project, v.nam
       WHERE i.name = v.name AND i.project_id = v.project_id)
     ELSE (SELECT value FROM storage_volumes_config WHERE storage_volume_id = v.id AND key = 'volatile.idmap.last') END AS idmap
   FROM storage_volumes v JOIN storage_pools s ON s.id = v.storage_pool_id JOIN projects p ON p.id = v.project_id
-  WHERE v.type IN (0, 2) AND (v.node_id = ? OR v.node_id IS NULL)`;
+  WHERE v.type IN (0, 2) AND ${MEMBER_OF_VOLUME} = ?`;
 
 /** Each snapshot has the id map of the time when it was taken. */
 const SNAPSHOTS = {
@@ -47,6 +52,9 @@ export const snapshotsWithIdMaps = (
 export const zfsPools = (source: SourceDatabase): { readonly name: string }[] =>
   source.all("SELECT name FROM storage_pools WHERE driver = 'zfs'");
 
+export const cephPools = (source: SourceDatabase): { readonly name: string }[] =>
+  source.all("SELECT name FROM storage_pools WHERE driver IN ('ceph', 'cephfs')");
+
 interface InstanceVolume {
   readonly name: string;
   readonly project: string;
@@ -58,7 +66,7 @@ interface InstanceVolume {
 const INSTANCES = `SELECT i.name, p.name AS project, s.name AS pool, i.type,
   (SELECT COUNT(*) FROM instances_snapshots x WHERE x.instance_id = i.id) AS snapshots
   FROM instances i JOIN projects p ON p.id = i.project_id
-  JOIN storage_volumes v ON v.name = i.name AND v.project_id = i.project_id AND v.type IN (0, 3) AND v.node_id = i.node_id
+  JOIN storage_volumes v ON v.name = i.name AND v.project_id = i.project_id AND v.type IN (0, 3) AND IFNULL(v.node_id, i.node_id) = i.node_id
   JOIN storage_pools s ON s.id = v.storage_pool_id WHERE i.node_id = ?`;
 
 export const instanceVolumes = (source: SourceDatabase, nodeId: number): InstanceVolume[] => source.all(INSTANCES, nodeId);
@@ -79,7 +87,7 @@ export const unshiftedPatch = (nodeId: number, kept: readonly IdMapRow[]): strin
     JOIN storage_volumes v ON v.name = i.name AND v.project_id = i.project_id AND v.type = i.type * 3
     WHERE i.node_id = ${nodeId} AND NOT EXISTS ${onZfs('v')} AND s.id NOT IN (${idsOf(kept, 'snapshot')}));
   UPDATE storage_volumes_config SET value = '[]' WHERE key = 'volatile.idmap.last'
-    AND storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ${nodeId} AND id NOT IN (${idsOf(kept, 'volume')}));
+    AND storage_volume_id IN (SELECT id FROM storage_volumes v WHERE ${MEMBER_OF_VOLUME} = ${nodeId} AND id NOT IN (${idsOf(kept, 'volume')}));
 `;
 
 const idsOf = (rows: readonly IdMapRow[], of: IdMapRow['of']): string => rows.flatMap((row) => (row.of === of ? [row.id] : [])).join();

@@ -68,6 +68,12 @@ export interface PoolCapabilities {
   readonly exclusive?: boolean;
   /** The pool holds only custom filesystem volumes, and the daemon keeps none of its own files there. */
   readonly onlyFileVolumes?: boolean;
+  /** Of an exclusive pool: a new holder can stop the writes of a former one that does not let go. */
+  readonly fences?: boolean;
+  /** Of an exclusive pool: see `Volumes.borrow`. */
+  readonly lendsDisks?: boolean;
+  /** The pool itself knows which blocks of a disk have changed: see `Snapshots.mark`. */
+  readonly tracksChanges?: boolean;
   /** Unpacked images stay in the pool, and instances are clones of them. */
   readonly cachesImages: boolean;
   /** The API lists cached images as volumes of the pool. */

@@ -5,10 +5,13 @@ import type { PoolSpec } from './contract/specs.js';
 import { DIR } from './dir/dir.driver.js';
 import type { DriverOptions, StorageDriver, StorageDriverDefinition } from './driver.js';
 import { LVM } from './lvm/lvm.driver.js';
+import { CEPH } from './rbd/rbd.driver.js';
 import { ZFS } from './zfs/zfs.driver.js';
 
 /** Every storage driver by its name, in the order in which the API and `incus admin doctor` list them. */
-export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>([DIR, BTRFS, LVM, ZFS, CEPHFS, CEPHOBJECT].map((one) => [one.name, one]));
+export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>(
+  [DIR, BTRFS, LVM, ZFS, CEPH, CEPHFS, CEPHOBJECT].map((one) => [one.name, one]),
+);
 
 /** The drivers that are usable on this host. */
 export async function loadStorageDrivers(options: DriverOptions): Promise<StorageDriver[]> {

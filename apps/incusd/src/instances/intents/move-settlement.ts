@@ -13,6 +13,7 @@ import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-vol
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
+import { attachedVolumes } from '../devices/disk/disk-selectors.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** The pause between two attempts while the cluster has no quorum. */
@@ -147,11 +148,13 @@ export class MoveSettlement {
     if (driver === undefined || !canMoveLive(driver)) return;
     const instance = await this.store.read((view) => findInstance(view, volume.project, volume.name));
     const id = instance?.id ?? 0;
+    const attached = instance === undefined ? [] : attachedVolumes(instance);
     if (instance === undefined || !isHere) {
       await driver.endLocally({ id, key: volume.key });
       if (this.runtime.isRunning(id)) this.runtime.stopped(id);
-      return;
+      return this.volumes.settleLoan(volume, attached, false);
     }
+    await this.volumes.settleLoan(this.specs.volumeOf(instance), attached, await driver.isFrozen({ id, key: volume.key }));
     const handle = await driver.resumeLocally(this.specs.known(instance));
     if (handle === undefined) return;
     if (!this.runtime.isRunning(id)) this.runtime.started(id, handle, Date.now(), undefined);

@@ -40,6 +40,9 @@ export class MomentOpener {
 
   /** @returns Undefined if a VM has started or stopped since `expected` was planned, so that different locks are needed. */
   async open(request: MomentsRequest, expected: MomentPlan, reading: Reading): Promise<DiskMoment[] | undefined> {
+    const [only, ...more] = expected.disks;
+    if (only !== undefined && more.length === 0 && this.disks.tracksChanges(only.volume))
+      return this.openMarked(request, expected, reading);
     const locks = new Map<number, NbdLock>();
     for (const { volume } of expected.disks.filter(needsLock)) {
       locks.set(volume.id, await this.disks.lock(volume, reading));
@@ -56,6 +59,19 @@ export class MomentOpener {
       return plan.disks.flatMap(({ volume }) => opened.get(volume.id) ?? []);
     };
     return expected.instance === undefined ? openNow() : this.runtime.exclusive(expected.instance.id, 'export', openNow);
+  }
+
+  /** The pool takes the instant, whoever writes to the disk. */
+  private openMarked(request: MomentsRequest, { instance, disks }: MomentPlan, reading: Reading): Promise<DiskMoment[]> {
+    const openNow = async (): Promise<DiskMoment[]> => {
+      const moments = await Promise.all(
+        disks.flatMap(({ volume }) => request.disks.map((order) => this.disks.openMarked(volume, order, reading))),
+      );
+      await request.atMoment?.();
+      return moments;
+    };
+    const isRoot = instance !== undefined && disks.every(({ volume }) => volume.type !== 'custom');
+    return isRoot ? this.runtime.exclusive(instance.id, 'export', openNow) : openNow();
   }
 
   /** The disks of the running VM come last, so that their instant is close to `atMoment`. */

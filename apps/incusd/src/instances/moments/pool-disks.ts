@@ -1,14 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { invariant } from '@incus/base/invariant.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import type { Mark } from '@incus/drivers/disk/changes/record-files.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { ByteRange, DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { openFileMoment } from '@incus/drivers/disk/file-moment.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { DiskMark, MarkedDisk } from '@incus/drivers/storage/contract/snapshots.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { refOf } from '../../storage/volume-names.js';
 import { VolumeTurns } from '../../storage/volume-turns.js';
 import type { NbdLock } from '../../volumes/nbd-lock.js';
+import { capabilitiesOf } from '../../volumes/usable-pool.js';
 import type { PlannedDisk } from './moment-plan.js';
 import type { Reading } from './reading.js';
 
@@ -41,6 +44,26 @@ export class PoolDisks {
     return { moment: clone ?? (await openFile(path, reading, since)), isClone: clone !== undefined };
   }
 
+  tracksChanges({ pool }: StorageVolumeRecord): boolean {
+    return capabilitiesOf(this.mounts.usable(pool)).tracksChanges === true;
+  }
+
+  /** In a pool that {@link tracksChanges}. */
+  async openMarked(volume: StorageVolumeRecord, order: DiskMark, reading: Reading): Promise<DiskMoment> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const mark = async (): Promise<MarkedDisk | undefined> => driver.snapshots.mark?.(spec, refOf(volume), order);
+    const marked = await (volume.type === 'custom' ? this.turns.run(volume, mark) : mark());
+    invariant(marked !== undefined, 'the pool tracks changes');
+    reading.atEnd(() => marked.release());
+    reading.signal.throwIfAborted();
+    const { changed } = marked;
+    return {
+      ...(await openFile(marked.device, reading, undefined)),
+      changed: changed && (() => each(changed)),
+      data: () => each(marked.data()),
+    };
+  }
+
   /** @returns Undefined if the pool has no instant clones. */
   async openClone(volume: StorageVolumeRecord, reading: Reading, since?: Mark): Promise<DiskMoment | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
@@ -50,6 +73,10 @@ export class PoolDisks {
     reading.signal.throwIfAborted();
     return openFile(capture.disk ?? (await requireDisk(capture.path)), reading, since);
   }
+}
+
+async function* each(ranges: readonly ByteRange[] | Promise<readonly ByteRange[]>): AsyncGenerator<ByteRange> {
+  yield* await ranges;
 }
 
 async function openFile(path: string, reading: Reading, since: Mark | undefined): Promise<DiskMoment> {

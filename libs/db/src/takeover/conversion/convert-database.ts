@@ -9,6 +9,7 @@ import { ROUND_TABLE } from '../source-statements.js';
 import { change, type Finding, obstacle } from '../finding.js';
 import { upgradeRows } from './older-versions.js';
 import type { SourceFacts } from '../source-facts.js';
+import { MEMBER_OF_VOLUME } from '../source-volumes.js';
 import { keepVmHardware } from './vm-hardware.js';
 import { adjustBuckets } from './buckets.js';
 
@@ -49,6 +50,7 @@ export function convertDatabase(
     adjustPaths(taken, server.dir, dir);
     adjustProjects(taken);
     forgetShifts(taken);
+    taken.run(`UPDATE storage_volumes AS v SET node_id = ${MEMBER_OF_VOLUME} WHERE node_id IS NULL`);
     fillLists(taken);
     adjustPeers(taken, source);
     adjustWarnings(taken, server.kind);

@@ -151,7 +151,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
 
   async freeze(source: CopySource, path: string): Promise<boolean> {
     const from = sourcePath(source);
-    await this.activate(from);
+    if (source.pool.path === this.pool.path) await this.activate(from);
     if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
     await this.flush(from);
     return this.noted({ to: path }, async () => {

@@ -29,4 +29,6 @@ export interface Pools {
   /** Snapshots that stock Incus and LXD would not find after {@link release}. */
   boundSnapshots(pool: PoolSpec): Promise<SnapshotRef[]>;
   resources(pool: PoolSpec): Promise<PoolResources>;
+  /** Only with the capability `fences`: whether the storage answers this member within two seconds. */
+  answers?(pool: PoolSpec): Promise<boolean>;
 }

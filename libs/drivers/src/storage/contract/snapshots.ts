@@ -1,3 +1,4 @@
+import type { ByteRange } from '../../disk/disk-moment.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from './specs.js';
 
 /** A copy of a volume at one instant. It has no name, does not depend on the volume, and a crash leaves nothing of it. */
@@ -6,6 +7,23 @@ export interface Capture {
   readonly path: string;
   /** The file or device of its disk; undefined for a volume without one. */
   readonly disk: string | undefined;
+  release(): Promise<void>;
+}
+
+/** Names an instant of a disk, and asks for the changes since an earlier one. The pool keeps these two of each reader. */
+export interface DiskMark {
+  readonly reader: string;
+  readonly mark: string;
+  readonly since: string | undefined;
+}
+
+/** A disk at the instant of a mark. Ranges ascend and do not overlap. */
+export interface MarkedDisk {
+  readonly device: string;
+  /** Undefined: the earlier mark is gone, or the disk had a different size. */
+  readonly changed: readonly ByteRange[] | undefined;
+  /** The ranges that may hold other bytes than zeros. */
+  data(): Promise<readonly ByteRange[]>;
   release(): Promise<void>;
 }
 
@@ -28,6 +46,8 @@ export interface Snapshots {
   areAtomic(pool: PoolSpec): Promise<boolean>;
   /** As {@link create}, for reading. @returns Undefined where that would copy the data: on `dir` and thick `lvm`. */
   capture(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Capture | undefined>;
+  /** Only with the capability `tracksChanges`. A VM may write to the disk meanwhile. */
+  mark?(pool: PoolSpec, volume: VolumeRef, order: DiskMark): Promise<MarkedDisk>;
   /** Whether {@link capture} has a result. */
   canCapture(pool: PoolSpec): Promise<boolean>;
   rename(pool: PoolSpec, from: SnapshotRef, newName: string): Promise<void>;

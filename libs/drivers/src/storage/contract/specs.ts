@@ -36,6 +36,8 @@ export interface FormerHolder {
   readonly name: string;
   /** It will not let go by itself, and must be fenced. */
   readonly isLost: boolean;
+  /** The cluster knows no other member with that key, so it cannot vouch for the holder's end. */
+  readonly mayBeStranger?: boolean;
 }
 
 export interface DeviceNodePolicy {

@@ -30,6 +30,14 @@ export interface Volumes {
   activate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** Releases what this member holds of the volume and its snapshots, because a different member owns it now. Safe to repeat. */
   deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /**
+   * In a pool where one member holds each volume: lets a VM on this member open the disk of a different member's volume. The files beside
+   * the disk are a copy. The loan ends with {@link deactivate}, or becomes this member's hold with {@link activate} when the row has moved.
+   * Undefined unless the capability is `lendsDisks`.
+   */
+  borrow?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /** Before a different member borrows a VM's volume: writes what this one has buffered. */
+  lend?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
 
   /** @param fill Undefined: the volume is empty, except for a container's `rootfs`. It may set owner and mode of a custom volume. */
   create(pool: PoolSpec, volume: VolumeSpec, signal: AbortSignal, fill?: Fill): Promise<void>;

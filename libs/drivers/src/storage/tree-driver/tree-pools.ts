@@ -89,6 +89,10 @@ export class TreePools implements Pools {
     return this.parts.backEnd.resources(pool);
   }
 
+  async answers(pool: PoolSpec): Promise<boolean> {
+    return (await this.parts.backEnd.answers?.(pool)) ?? true;
+  }
+
   private async close({ path }: PoolSpec): Promise<void> {
     await this.parts.files.end(path);
     await this.parts.pools.close(path);

@@ -1,7 +1,8 @@
 import { chmod, mkdir, readdir } from 'node:fs/promises';
+import { invariant } from '@incus/base/invariant.js';
 import { ifPresent } from '../../host/if-present.js';
 import { diskIn } from '../../disk/disk-file.js';
-import type { Capture, Snapshots } from '../contract/snapshots.js';
+import type { Capture, DiskMark, MarkedDisk, Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
@@ -82,6 +83,12 @@ export class TreeSnapshots implements Snapshots {
       await release();
       throw error;
     }
+  }
+
+  async mark(pool: PoolSpec, volume: VolumeRef, order: DiskMark): Promise<MarkedDisk> {
+    const trees = await this.parts.pools.trees(pool);
+    invariant(trees.mark !== undefined, 'the pool tracks changes');
+    return trees.mark(volumePath(pool, volume), order);
   }
 
   async canCapture(pool: PoolSpec): Promise<boolean> {

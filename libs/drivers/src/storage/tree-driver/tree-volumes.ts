@@ -74,6 +74,14 @@ export class TreeVolumes implements Volumes {
     await (await this.parts.pools.trees(pool)).deactivate?.(volumePath(pool, volume));
   }
 
+  async borrow(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await (await this.parts.pools.trees(pool)).borrow?.(volume);
+  }
+
+  async lend(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await (await this.parts.pools.trees(pool)).lend?.(volumePath(pool, volume));
+  }
+
   create(pool: PoolSpec, volume: VolumeSpec, signal: AbortSignal, fill?: Fill): Promise<void> {
     return this.parts.staging.createVolume(pool, volume, signal, async (open, staged) => {
       const { trees } = open;

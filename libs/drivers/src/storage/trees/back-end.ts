@@ -26,6 +26,8 @@ export interface TreeBackEnd {
   /** Safe to repeat. */
   unmount(pool: PoolSpec): Promise<void>;
   resources(pool: PoolSpec): Promise<PoolResources>;
+  /** See `Pools.answers`. */
+  answers?(pool: PoolSpec): Promise<boolean>;
 
   /** The parent of the directories that only this member uses (`OWN_FOLDERS`). Default: the pool's directory. */
   ownRoot?(pool: PoolSpec): string;

@@ -1,4 +1,5 @@
 import type { VolumeDisk } from '../../disk/disk-file.js';
+import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { CopySource, VolumeRef, VolumeSpec } from '../contract/specs.js';
 
 /** Trees of a pool whose disks are kept apart from them. */
@@ -69,6 +70,12 @@ export interface Trees {
    * to this member. Otherwise it has no directories afterwards, unless this member is creating it.
    */
   locate?(volume: VolumeRef): Promise<void>;
+  /** See `Volumes.borrow`. */
+  borrow?(volume: VolumeRef): Promise<void>;
+  /** See `Volumes.lend`. */
+  lend?(path: string): Promise<void>;
+  /** See `Snapshots.mark`. */
+  mark?(path: string, order: DiskMark): Promise<MarkedDisk>;
   /** In such a pool: takes the volumes that the database does not know. */
   findUnknown?(): Promise<void>;
   /** Whether an unpacked image is there now, in a pool where other members add and remove them. */

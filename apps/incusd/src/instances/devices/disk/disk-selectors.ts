@@ -12,3 +12,15 @@ export const attachedDisks = (devices: DevicesMap): DeviceEntry[] =>
 
 /** Whether an instance needs the source of this disk to start. `optional` is the older option. */
 export const isDiskRequired = (device: DeviceEntry[1]): boolean => isTrueOrEmpty(device['required']) && !isTrue(device['optional']);
+
+/** The custom volumes of an instance's attached disks. */
+export const attachedVolumes = ({
+  project,
+  expandedDevices,
+}: {
+  readonly project: string;
+  readonly expandedDevices: DevicesMap;
+}): { readonly pool: string; readonly project: string; readonly name: string }[] =>
+  attachedDisks(expandedDevices).flatMap(([, { pool = '', source = '' }]) =>
+    pool === '' || source === '' ? [] : [{ pool, project, name: source.replace(/\/.*/s, '') }],
+  );

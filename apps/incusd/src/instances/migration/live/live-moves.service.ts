@@ -17,9 +17,9 @@ import {
   type LocalCopyOrder,
 } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
-import { rootDisk } from '../../core/device-selectors.js';
+import { devicesOfType, rootDisk } from '../../core/device-selectors.js';
 import { driverRef } from '../../core/driver-ref.js';
-import { attachedDisks } from '../../devices/disk/disk-selectors.js';
+import { attachedDisks, attachedVolumes } from '../../devices/disk/disk-selectors.js';
 import { runningSpec } from '../../spec/running-spec.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { configChanges, withSocketId } from '../../spec/volatile-keys.js';
@@ -58,6 +58,13 @@ export class LiveMoves {
     if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot be live-migrated: resume it first');
     if (isHere) return;
     requireMovable(instance, (pool) => this.volumes.isShared({ pool }));
+    const { pool: root } = this.specs.volumeOf(instance);
+    // swtpm would go on writing to the target's copy of the volume's files.
+    if (this.volumes.isExclusive({ pool: root }) && devicesOfType(instance.expandedDevices, 'tpm').length > 0)
+      throw notImplemented(`live migration of a VM with a TPM in pool "${root}"`);
+    for (const { pool } of [this.specs.volumeOf(instance), ...attachedVolumes(instance)])
+      if (this.volumes.isShared({ pool }) && !this.volumes.servesTwoMembers({ pool }))
+        throw notImplemented(`live migration with disks in pool "${pool}", which one member at a time can open`);
   }
 
   /** As {@link check}, for a migration to a different server, which sees no pool of this one. */
@@ -131,11 +138,13 @@ export class LiveMoves {
   async receive(instance: InstanceRecord, volume: InstanceVolume, accept: LiveConnect, signal: AbortSignal): Promise<LiveArrival> {
     const { leaseEpoch } = this.runtime;
     const here = this.asHere(instance, volume);
+    await this.volumes.borrow(volume, attachedVolumes(instance));
     const spec = await this.specs.complete(here, leaseEpoch);
     const resume = await this.load(instance, spec, accept, signal);
     return {
       changes: configChanges(instance.config, here.config),
       begin: async () => {
+        await this.volumes.settleLoan(volume, attachedVolumes(instance), true);
         const handle = await resume();
         this.runtime.arrive(instance.id);
         this.runtime.started(instance.id, handle, Date.now(), spec);

@@ -6,6 +6,7 @@ import type { Caller } from '../../../access/caller.js';
 import { Log } from '../../../log.js';
 import { type Peers, PeersOf } from '../../../member/peers.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
 import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
 import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
 import { LiveMoves } from '../live/live-moves.service.js';
@@ -22,6 +23,7 @@ export class MoveDeparture {
     @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
     @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
@@ -75,6 +77,7 @@ export class MoveDeparture {
       .map(({ method, features }) => ({ method, features: [...features] }));
     const live = !isLive ? {} : ({ live: isShared ? 'shared' : 'copied' } as const);
     const offer: Offer = { instance: move.instanceId, token: move.token, pool, project, name, snapshots, types, ...live };
+    if (isLive && isShared) await this.volumes.lend(plan.from);
     await sendDocument(channel, offer);
     const type = await receiveAcceptance(channel, isLive);
     const order = { channel, type, snapshots, refresh: false, allowInconsistent: isLive, isDiskLater: isLive, signal, onProgress };

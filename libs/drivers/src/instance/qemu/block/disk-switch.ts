@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto';
 import { closeSync, constants, openSync } from 'node:fs';
+import { readdir, readlink, realpath, stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
@@ -14,6 +16,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 import { diskNode } from '../devices/qemu-disks.js';
 import { nodeName, otherNode } from '../options/qemu-names.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
+import { ifPresent } from '../../../host/if-present.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
 
@@ -21,6 +24,7 @@ import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
 
 const PREFIX = 'switch_';
 const LOOK_MS = 5;
+const NVRAM_COPY_MS = 60_000;
 const NVRAM_NODE = 'qemu_nvram';
 
 /** Tells a later daemon where a job writes to. */
@@ -72,14 +76,14 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmS
       const nodes = await addOtherNode(monitor, node, disk);
       const id = jobOf(after.volumePath, node);
       const words = { what: 'copy', reason: 'is there room in the pool?' };
-      const join = (sync: 'full' | 'none'): Promise<void> =>
+      const connect = (sync: 'full' | 'none'): Promise<void> =>
         mirrorUntilReady(monitor, { 'job-id': id, ...nodes, sync }, { ...order, onProgress: () => undefined }, words);
-      if (node === NVRAM_NODE) await join('full');
+      if (node === NVRAM_NODE) await connect('full');
       else {
         const target = await MirrorTarget.open(disk.path, { isBlank: order.areDisksBlank, signal: order.signal });
         targets.push(target);
         await mirrors.mirror(disk.spec.device, (socket) => target.serve(socket), order);
-        joinLater.push(() => join('none'));
+        joinLater.push(() => connect('none'));
       }
     }
     await monitor.run('stop');
@@ -88,9 +92,42 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmS
     // A failed write is the cause of a failed mirror, and replaces its error.
     await Promise.all(targets.map((target) => target.close()));
   }
-  for (const join of joinLater) await join();
+  for (const connect of joinLater) await connect();
   // Writes that the guest saw completed must survive a power cut.
   await Promise.all(disks.map(({ disk }) => flushFile(disk.path)));
+}
+
+/**
+ * Gives a VM that arrived with a copy of its files the NVRAM in its volume, which is mounted over that copy now. Does nothing for
+ * other VMs.
+ */
+export async function followNvram(monitor: QmpClient, pid: number, spec: VmSpec): Promise<void> {
+  const [nvram] = await disksToCopy({ ...spec, tpms: [] }, []);
+  if (nvram === undefined || !(await hasCoveredFile(pid, nvram.disk.path))) return;
+  await settleDisks(monitor, spec.volumePath);
+  if (!(await hasCoveredFile(pid, nvram.disk.path))) return;
+  const job = {
+    'job-id': jobOf(spec.volumePath, NVRAM_NODE),
+    ...(await addOtherNode(monitor, NVRAM_NODE, nvram.disk)),
+    sync: 'full',
+  } as const;
+  const order = { signal: AbortSignal.timeout(NVRAM_COPY_MS), onProgress: () => undefined };
+  try {
+    await mirrorUntilReady(monitor, job, order, { what: 'copy', reason: 'does the pool answer?' });
+  } finally {
+    await settleDisks(monitor, spec.volumePath);
+  }
+}
+
+/** Whether a process has a file of this path open, and none of them is the file that the path leads to now. */
+async function hasCoveredFile(pid: number, path: string): Promise<boolean> {
+  const [directory, wanted] = [`/proc/${pid}/fd`, await realpath(path)];
+  const devices: number[] = [];
+  for (const name of await readdir(directory)) {
+    const isSame = (await ifPresent(readlink(join(directory, name)))) === wanted;
+    if (isSame) devices.push((await stat(join(directory, name))).dev);
+  }
+  return devices.length > 0 && !devices.includes((await stat(wanted)).dev);
 }
 
 /** Opens the new place of a disk in QEMU. @returns The nodes of both places. */

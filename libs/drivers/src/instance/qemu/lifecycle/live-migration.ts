@@ -10,7 +10,7 @@ import { endVm } from '../process/vm-end.js';
 import { memoryOf, presentMemory } from '../hardware/vm-memory.js';
 import { filesOf } from '../process/vm-start.js';
 import { keepArrivedTpm } from '../devices/vm-tpm.js';
-import { copyDisks, settleDisks } from '../block/disk-switch.js';
+import { copyDisks, followNvram, settleDisks } from '../block/disk-switch.js';
 import { missesWritesToModules } from '../command-line/qemu-config.js';
 import { cancelTransfer } from '../migration/saved-state.js';
 import { refusePendingChanges } from '../process/start-settings.js';
@@ -90,6 +90,7 @@ export async function resumeLocally(runtime: QemuRuntime, spec: VmSpec): Promise
   await vm.lostDisks.catchUp();
   await keepArrivedTpm(spec);
   await runtime.nicsOf(spec).arrive();
+  await followNvram(vm.monitor, vm.process.pid, spec);
   await runtime.unmarkMoving(spec);
   void runtime.links.restore(vm, spec);
   return { pid: vm.process.pid };

@@ -1,0 +1,272 @@
+import { randomBytes } from 'node:crypto';
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { atOnce } from '@incus/base/at-once.js';
+import { conflict, Fault } from '@incus/base/fault.js';
+import { readNote, writeNote } from '../../host/note-file.js';
+import type { FormerHolder, PoolSpec } from '../contract/specs.js';
+import { HOLDS, makeFolder } from '../layout/volume-layout.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import { type Holder, ImageLocks } from './image-locks.js';
+import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';
+import type { OsdPool } from './osd-pool.js';
+
+/** One file for each mapping. It outlives the daemon and a reboot, and proves which records in Ceph are this member's. */
+interface Note {
+  /** The name under which it was mapped. */
+  readonly image: string;
+  /** Missing until the kernel has answered. */
+  readonly mapping?: Mapping;
+  /** Set before the lock is asked for. */
+  readonly mayHaveLock?: boolean;
+  /** See `Volumes.borrow`. */
+  readonly isBorrowed?: boolean;
+}
+
+interface Hold extends Mapping {
+  readonly file: string;
+  mayHaveLock: boolean;
+  isBorrowed: boolean;
+  /** When Ceph last named this mapping as the holder. Undefined: it does not have the lock. */
+  confirmedAtMs: number | undefined;
+}
+
+export interface Claim {
+  /** How long a member that answers gets to let go. */
+  readonly patienceMs: number;
+  readonly askAbout: (holder: Holder) => Promise<FormerHolder>;
+}
+
+/** Commands of Ceph that run side by side when a pool is mounted. */
+export const LANES = 8;
+const CONFIRMED_MS = 5_000;
+const HANDOVER_PAUSE_MS = 100;
+
+/**
+ * The images that this member has mapped.
+ *
+ * 1. A volume is mounted or written by a VM only under its lock, which names the address of its mapping. Borrowed disks are for a VM
+ *    that is paused, for ISO volumes, and for volumes with `security.shared`.
+ * 2. A holder drops its lock only after the kernel has unmapped the image.
+ * 3. The lock of a different mapping is broken only after Ceph has blocklisted its address.
+ * 4. Only the former holder removes that entry, after it has unmapped the image.
+ */
+export class HeldImages {
+  readonly locks: ImageLocks;
+  private readonly holds = new Map<string, Hold>();
+  private readonly directory: string;
+
+  constructor(
+    private readonly pool: PoolSpec,
+    private readonly osd: OsdPool,
+    private readonly onProblem: OnProblem,
+  ) {
+    this.locks = new ImageLocks(osd);
+    this.directory = join(pool.path, HOLDS);
+  }
+
+  /** The mappings of an earlier daemon, by image ID, until {@link map} adopts them or {@link releaseUnused} ends them. */
+  private readonly inherited = new Map<string, Hold>();
+
+  /** Reads the notes, and lets go of what a crash or a reboot has ended. */
+  async load(): Promise<void> {
+    makeFolder(this.directory, 0o700);
+    const files = (await readdir(this.directory)).filter((name) => name.endsWith('.json')).map((name) => join(this.directory, name));
+    await atOnce(files, LANES, async (file) => {
+      const settle = (work: () => Promise<void>) => reporting(this.onProblem, `Failed to settle the mapping noted in "${file}"`, work);
+      const { image, mapping, mayHaveLock = false, isBorrowed = false } = (await readNote<Note>(file)) ?? { image: '' };
+      if (mapping === undefined)
+        return settle(async () => {
+          if (image !== '') await unmap(this.osd, this.osd.spec(image));
+          await rm(file, { force: true });
+        });
+      const hold = { ...mapping, file, mayHaveLock, isBorrowed, confirmedAtMs: undefined };
+      // A failure here fails the mount: a guest may be running on this mapping.
+      const isHolder = mayHaveLock && (await isMapped(hold)) && (await this.locks.holderOf(hold.id))?.address === hold.address;
+      if (isHolder) this.inherited.set(hold.id, hold);
+      else if (isBorrowed && (await isMapped(hold))) this.holds.set(image, hold);
+      else await settle(() => this.end(image, hold));
+    });
+  }
+
+  /** Lets go of the inherited mappings that no volume has claimed. @param withLoans Also of the borrowed ones. */
+  async releaseUnused(withLoans = false): Promise<void> {
+    for (const image of withLoans ? [...this.holds.keys()] : []) if (this.isBorrowed(image)) await this.release(image);
+    await atOnce([...this.inherited.values()], LANES, (hold) =>
+      reporting(this.onProblem, `Failed to release "${hold.device}"`, async () => {
+        await this.end(hold.device, hold);
+        this.inherited.delete(hold.id);
+      }),
+    );
+  }
+
+  has(image: string): boolean {
+    return this.holds.has(image);
+  }
+
+  isLocked(image: string): boolean {
+    return this.holds.get(image)?.confirmedAtMs !== undefined;
+  }
+
+  /** @throws Fault when the image is not mapped */
+  deviceOf(image: string): string {
+    return this.holdOf(image).device;
+  }
+
+  /** Without a lock: for images that no other member knows, for snapshots, and before {@link lock}. @returns the device */
+  async map(image: string): Promise<string> {
+    const hold = this.holds.get(image) ?? (await this.mapAnew(image));
+    this.holds.set(image, hold);
+    return hold.device;
+  }
+
+  /** Maps the image of a different member. {@link claim} locks this very mapping, which a VM may have open by then. */
+  async borrow(image: string): Promise<string> {
+    const device = await this.map(image);
+    const hold = this.holdOf(image);
+    hold.isBorrowed = true;
+    await this.note(image, hold);
+    return device;
+  }
+
+  isBorrowed(image: string): boolean {
+    return this.holds.get(image)?.isBorrowed === true;
+  }
+
+  /** Maps and locks an existing image. @throws Fault `conflict` while a member that answers holds it */
+  async claim(image: string, claim: Claim): Promise<void> {
+    if (this.isLocked(image)) return;
+    const id = this.inherited.size === 0 ? '' : ((await this.osd.info(image))?.id ?? '');
+    const inherited = this.inherited.get(id);
+    if (inherited !== undefined) this.holds.set(image, inherited);
+    this.inherited.delete(id);
+    await this.map(image);
+    try {
+      // A client that began before the fence may not know of it, and then neither does an OSD that serves both.
+      while (!(await this.lock(image, claim))) {
+        await this.release(image);
+        await this.map(image);
+      }
+    } catch (error) {
+      if (!this.isBorrowed(image)) await reporting(this.onProblem, `Failed to release RBD image "${image}"`, () => this.release(image));
+      throw error;
+    }
+  }
+
+  /** @param claim Undefined: the image is new. @returns false, without the lock, after it has fenced a former holder */
+  async lock(image: string, claim?: Claim): Promise<boolean> {
+    const hold = this.holdOf(image);
+    if (hold.confirmedAtMs !== undefined) return true;
+    hold.mayHaveLock = true;
+    await this.note(image, hold);
+    const deadlineMs = performance.now() + (claim?.patienceMs ?? 0);
+    while (!(await this.locks.take(hold.id, { member: this.pool.member ?? '', address: hold.address }))) {
+      const holder = await this.locks.holderOf(hold.id);
+      if (holder === undefined) continue;
+      if (holder.address === hold.address) break;
+      const { name, isLost } = (await claim?.askAbout(holder)) ?? { name: holder.member, isLost: false };
+      if (isLost) {
+        await this.locks.block(holder.address);
+        await this.locks.drop(hold.id, holder);
+        // The lender's VM has been paused since before the loan was used.
+        if (hold.isBorrowed) continue;
+        hold.mayHaveLock = false;
+        return false;
+      }
+      if (performance.now() < deadlineMs) await pause(HANDOVER_PAUSE_MS);
+      else throw conflict(`RBD image "${this.osd.spec(image)}" is still in use on "${name}" (${holder.address}). Stop its users there`);
+    }
+    hold.confirmedAtMs = performance.now();
+    return true;
+  }
+
+  /** When all images of a borrowed volume are locked. */
+  async endLoan(image: string): Promise<void> {
+    const hold = this.holdOf(image);
+    if (!hold.isBorrowed) return;
+    hold.isBorrowed = false;
+    await this.note(image, hold);
+  }
+
+  /** Whether no member has broken the lock. It also fails in time when Ceph is silent, where the file system would hang. */
+  async isStillLocked(image: string): Promise<boolean> {
+    const hold = this.holds.get(image);
+    if (hold?.confirmedAtMs === undefined) return false;
+    if (performance.now() - hold.confirmedAtMs < CONFIRMED_MS) return true;
+    const isHolder = (await this.locks.holderOf(hold.id))?.address === hold.address;
+    hold.confirmedAtMs = isHolder ? performance.now() : undefined;
+    return isHolder;
+  }
+
+  renamed(from: string, to: string): void {
+    const hold = this.holds.get(from);
+    this.holds.delete(from);
+    if (hold !== undefined) this.holds.set(to, hold);
+  }
+
+  /** Unmaps and unlocks. Safe to repeat. @throws Fault `conflict` while the device is in use; the lock stays then */
+  async release(image: string): Promise<void> {
+    const hold = this.holds.get(image);
+    if (hold === undefined) return;
+    await this.end(image, hold);
+    this.holds.delete(image);
+  }
+
+  /** Unmaps the image, and runs `remove` while it is still locked. */
+  async releaseForGood(image: string, remove: () => Promise<void>): Promise<void> {
+    const hold = this.holds.get(image);
+    if (hold === undefined) return remove();
+    await this.unmap(image, hold);
+    try {
+      await remove();
+    } catch (error) {
+      await reporting(this.onProblem, `Failed to release RBD image "${image}"`, () => this.release(image));
+      throw error;
+    }
+    this.holds.delete(image);
+    await rm(hold.file, { force: true });
+  }
+
+  private async end(name: string, hold: Hold): Promise<void> {
+    await this.unmap(name, hold);
+    if (hold.mayHaveLock) {
+      const holder = await this.locks.holderOf(hold.id);
+      if (holder?.address === hold.address) await this.locks.drop(hold.id, holder);
+      // A user with the profile `rbd` may only add entries. One that stays stops nobody.
+      else
+        await reporting(this.onProblem, `Failed to remove ${hold.address} from Ceph's blocklist`, () => this.locks.unblock(hold.address));
+    }
+    await rm(hold.file, { force: true });
+  }
+
+  private async unmap(name: string, hold: Hold): Promise<void> {
+    if (await isMapped(hold)) await unmap(this.osd, hold.device, name);
+    if (await isMapped(hold)) throw conflict(`RBD image "${name}" is still mapped as ${hold.device}. Unmap it`);
+    hold.confirmedAtMs = undefined;
+  }
+
+  private async mapAnew(image: string): Promise<Hold> {
+    const file = join(this.directory, `${randomBytes(8).toString('hex')}.json`);
+    await writeNote(file, { image } satisfies Note);
+    try {
+      const hold = { ...(await mapImage(this.osd, image)), file, mayHaveLock: false, isBorrowed: false, confirmedAtMs: undefined };
+      await this.note(image, hold);
+      return hold;
+    } catch (error) {
+      // After a timeout the kernel may still map it.
+      if (!(error instanceof Fault && error.kind === 'unavailable')) await rm(file, { force: true });
+      throw error;
+    }
+  }
+
+  private note(image: string, { file, device, id, address, mayHaveLock, isBorrowed }: Hold): Promise<void> {
+    return writeNote(file, { image, mapping: { device, id, address }, mayHaveLock, isBorrowed } satisfies Note);
+  }
+
+  private holdOf(image: string): Hold {
+    const hold = this.holds.get(image);
+    if (hold === undefined) throw new Fault('internal', `RBD image "${this.osd.spec(image)}" is not mapped on this server`);
+    return hold;
+  }
+}

@@ -1,0 +1,175 @@
+import { conflict } from '@incus/base/fault.js';
+import { CephClient, type CephOptions, LONG_MS, succeeded } from '../ceph/ceph-client.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { osdPoolOf } from './rbd-names.js';
+
+/** The exit status of `rbd` is the error number. */
+const [ENOENT, EBUSY, EEXIST, EINVAL] = [2, 16, 17, 22];
+
+export interface RbdSnapshot {
+  readonly name: string;
+  readonly size: number;
+  readonly protected: 'true' | 'false';
+}
+
+export interface RbdInfo {
+  readonly id: string;
+  readonly parent?: { readonly pool: string; readonly image: string; readonly snapshot: string };
+}
+
+export interface Extent {
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** The commands for the RBD images of one pool. An image is named `IMAGE`, and a snapshot `IMAGE@SNAPSHOT`. */
+export class OsdPool {
+  readonly name: string;
+
+  constructor(private readonly pool: PoolSpec) {
+    this.name = osdPoolOf(pool);
+  }
+
+  /** The user can change while the pool is mounted. */
+  get client(): CephClient {
+    return new CephClient(this.pool.config['ceph.cluster_name'] ?? '', this.pool.config['ceph.user.name'] ?? '');
+  }
+
+  spec(image: string): string {
+    return `${this.name}/${image}`;
+  }
+
+  /** @returns undefined when the OSD pool is missing */
+  async list(): Promise<string[] | undefined> {
+    return this.read<string[]>(['ls', this.name]);
+  }
+
+  info(image: string): Promise<RbdInfo | undefined> {
+    return this.read(['info', this.spec(image)]);
+  }
+
+  async snapshots(image: string): Promise<RbdSnapshot[] | undefined> {
+    return this.read(['snap', 'ls', this.spec(image)]);
+  }
+
+  async hasClones(snapshot: string): Promise<boolean> {
+    return ((await this.read<unknown[]>(['children', '--all', this.spec(snapshot)])) ?? []).length > 0;
+  }
+
+  /** The addresses of the clients that have the image open, and that Ceph has heard in the last 30 seconds. */
+  async watchers(image: string): Promise<string[]> {
+    const status = await this.read<{ readonly watchers: readonly { readonly address: string }[] }>(['status', this.spec(image)]);
+    return (status?.watchers ?? []).map(({ address }) => address);
+  }
+
+  /** The names of all RADOS objects. Those in a namespace begin with it. */
+  async objects(): Promise<string[]> {
+    const listed = await this.client.ok('rados', ['ls', '--all', `--pool=${this.name}`]);
+    return listed.split('\n').flatMap((line) => (line === '' ? [] : [line.replace(/^\t/, '')]));
+  }
+
+  /** The parts that hold data, also of its parent; with `since` those that changed after that snapshot. */
+  extents(image: string, since?: string): Promise<Extent[]> {
+    return this.client.json('rbd', ['diff', this.spec(image), ...(since === undefined ? [] : [`--from-snap=${since}`])], {
+      limitMs: LONG_MS,
+    });
+  }
+
+  async usedBytes(image: string, limitMs: number): Promise<number> {
+    const { images } = await this.client.json<{ images: { used_size: number }[] }>('rbd', ['du', this.spec(image)], { limitMs });
+    return images.reduce((sum, one) => sum + one.used_size, 0);
+  }
+
+  async create(image: string, bytes: number): Promise<void> {
+    await this.change(['create', this.spec(image), `--size=${bytes}B`, ...this.format()]);
+  }
+
+  async clone(snapshot: string, image: string): Promise<void> {
+    await this.change(['clone', this.spec(snapshot), this.spec(image), ...this.format()]);
+  }
+
+  async flatten(image: string, signal: AbortSignal): Promise<void> {
+    await this.change(['flatten', this.spec(image), '--no-progress'], [], { limitMs: LONG_MS, signal });
+  }
+
+  async resize(image: string, bytes: number): Promise<void> {
+    await this.change(['resize', this.spec(image), `--size=${bytes}B`, '--allow-shrink', '--no-progress'], [], { limitMs: LONG_MS });
+  }
+
+  /** @returns false when the name is taken */
+  tryRename(from: string, to: string): Promise<boolean> {
+    return this.change(['rename', this.spec(from), this.spec(to)], [EEXIST]);
+  }
+
+  /** @throws Fault `conflict` when the name is taken */
+  async rename(from: string, to: string): Promise<void> {
+    if (!(await this.tryRename(from, to))) throw conflict(`RBD image "${this.spec(to)}" already exists`);
+  }
+
+  /** @returns false when the image is missing */
+  renameIfPresent(from: string, to: string): Promise<boolean> {
+    return this.change(['rename', this.spec(from), this.spec(to)], [ENOENT]);
+  }
+
+  async remove(image: string, signal?: AbortSignal): Promise<void> {
+    await this.change(['rm', this.spec(image), '--no-progress'], [ENOENT], { limitMs: LONG_MS, ...(signal && { signal }) });
+  }
+
+  async snapshot(image: string, name: string): Promise<void> {
+    await this.change(['snap', 'create', this.spec(`${image}@${name}`)]);
+  }
+
+  async renameSnapshot(image: string, from: string, to: string): Promise<void> {
+    await this.change(['snap', 'rename', this.spec(`${image}@${from}`), this.spec(`${image}@${to}`)]);
+  }
+
+  /** @returns false when it is protected, and stays */
+  async removeSnapshot(snapshot: string): Promise<boolean> {
+    const args = ['snap', 'rm', this.spec(snapshot), '--no-progress'];
+    const result = await this.client.run('rbd', args);
+    if (result.exitCode !== EBUSY && result.exitCode !== ENOENT) succeeded('rbd', args, result);
+    return result.exitCode !== EBUSY;
+  }
+
+  async protect(snapshot: string): Promise<void> {
+    await this.change(['snap', 'protect', this.spec(snapshot)], [EBUSY]);
+  }
+
+  /** @returns false when a clone has appeared, or the snapshot has gone */
+  async unprotect(snapshot: string): Promise<boolean> {
+    const args = ['snap', 'unprotect', this.spec(snapshot)];
+    const result = await this.client.run('rbd', args);
+    if (![EBUSY, ENOENT, EINVAL].includes(result.exitCode)) succeeded('rbd', args, result);
+    return result.exitCode === 0 || result.exitCode === EINVAL;
+  }
+
+  async meta(image: string): Promise<Readonly<Record<string, string>>> {
+    // Older versions print nothing for an image without keys.
+    return JSON.parse((await this.client.ok('rbd', ['image-meta', 'list', this.spec(image), '--format=json'])).trim() || '{}') as never;
+  }
+
+  async setMeta(image: string, key: string, value: string): Promise<void> {
+    await this.change(['image-meta', 'set', this.spec(image), key, value]);
+  }
+
+  /** Few features by default, so that old kernels can map the image. */
+  private format(): string[] {
+    const { 'ceph.rbd.features': features, 'ceph.osd.data_pool_name': data } = this.pool.config;
+    const named = (features || 'layering').split(/[, ]+/).filter((feature) => feature !== '');
+    return [...named.map((feature) => `--image-feature=${feature}`), ...(data ? [`--data-pool=${data}`] : [])];
+  }
+
+  /** @returns false for one of the expected error numbers */
+  private async change(args: readonly string[], expected: readonly number[] = [], options?: CephOptions): Promise<boolean> {
+    const result = await this.client.run('rbd', args, options);
+    if (!expected.includes(result.exitCode)) succeeded('rbd', args, result);
+    return result.exitCode === 0;
+  }
+
+  private async read<T>(args: readonly string[]): Promise<T | undefined> {
+    const result = await this.client.run('rbd', [...args, '--format=json']);
+    // A missing configuration or keyring has the same number.
+    if (result.exitCode === ENOENT && !result.stderr.includes("couldn't connect")) return undefined;
+    return JSON.parse(succeeded('rbd', args, result)) as T;
+  }
+}

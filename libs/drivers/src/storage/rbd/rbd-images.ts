@@ -1,0 +1,320 @@
+import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { Fault } from '@incus/base/fault.js';
+import { makePlace } from '../block/mounted-places.js';
+import type { CopySource, VolumeSpec } from '../contract/specs.js';
+import { FORMER, type PlacedPool, sourcePath, stagingPath, storedAt } from '../layout/volume-layout.js';
+import { commandLine } from '../trees/foreign-objects.js';
+import { removeTree } from '../trees/tree-removal.js';
+import type { ForeignObject, ForeignSearch } from '../trees/trees.js';
+import type { HeldImages } from './held-images.js';
+import type { ImageContent } from './image-content.js';
+import type { OsdPool } from './osd-pool.js';
+import { isOwnSnapshot, MARKS, type Place, placeAt, READONLY } from './rbd-names.js';
+import type { Zombies } from './zombies.js';
+
+/** What the files and the disks of a mounted pool have in common. */
+export interface RbdParts {
+  readonly osd: OsdPool;
+  readonly held: HeldImages;
+  readonly content: ImageContent;
+  readonly zombies: Zombies;
+}
+
+/**
+ * Trees as RBD images. A directory stands for each image that this member holds, and for each of its snapshots. Subclasses put a file
+ * system or the link to a disk there.
+ *
+ * A volume keeps its image for life, because the snapshots belong to it. Its former content is a snapshot: see `MARKS`.
+ */
+export abstract class RbdImages {
+  readonly clonesAtOnce = true;
+  readonly snapshotsAtomically = true;
+  /** By the path of a snapshot: the staged clone through which it is read. A file system may have to replay its journal. */
+  private readonly views = new Map<string, Promise<string>>();
+  /** Unpacked images that are still staged, and have their snapshot. */
+  private readonly sealed = new Map<string, Promise<void>>();
+
+  constructor(
+    readonly pool: PlacedPool,
+    protected readonly parts: RbdParts,
+  ) {}
+
+  /** Makes the device usable at the path. Safe to repeat. */
+  protected abstract attach(device: string, path: string, volume: VolumeSpec | undefined): Promise<void>;
+  /** Safe to repeat. */
+  protected abstract detach(path: string): Promise<void>;
+  /** Writes what this host has buffered. */
+  protected abstract flush(path: string): Promise<void>;
+  /** Before a new clone is attached. */
+  protected abstract prepareClone(device: string): Promise<void>;
+
+  placeAt(path: string): Place {
+    return placeAt(this.pool, path);
+  }
+
+  /** Where the former content of a volume waits. */
+  formerOf(path: string): string {
+    return join(this.pool.path, FORMER, `${basename(dirname(path))}.${basename(path)}`);
+  }
+
+  async reach(path: string, volume = storedAt(this.pool, path)): Promise<void> {
+    const { kind, image } = this.placeAt(path);
+    if (kind === 'former') return;
+    if (kind === 'volume' || kind === 'staged') return this.attach(this.parts.held.deviceOf(image), path, volume);
+    if (!existsSync(path)) throw new Fault('not-found', 'Snapshot not found');
+    const opening = this.views.get(path) ?? this.openView(path, volume);
+    this.views.set(path, opening);
+    await opening.catch((error: unknown) => {
+      this.views.delete(path);
+      throw error;
+    });
+  }
+
+  /** Takes off what {@link reach} has put at a path and below. */
+  async hide(path: string): Promise<void> {
+    await this.detach(path);
+    for (const [shown, view] of this.views) {
+      if (shown !== path && dirname(shown) !== path) continue;
+      this.views.delete(shown);
+      await this.discard(await view);
+    }
+  }
+
+  async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
+    await this.cloneImageOf(from, path, signal);
+    if (isFalse(this.pool.config['ceph.rbd.clone_copy'])) {
+      await this.parts.osd.flatten(this.placeAt(path).image, signal);
+      this.parts.zombies.collectLater(this.placeAt(from).image);
+    }
+    await this.open(path, storedAt(this.pool, from));
+  }
+
+  async cloneBriefly(from: string, path: string, signal: AbortSignal, volume = storedAt(this.pool, from)): Promise<void> {
+    await this.cloneImageOf(from, path, signal);
+    await this.open(path, volume);
+  }
+
+  async freeze(source: CopySource, path: string): Promise<boolean> {
+    if (source.pool.path !== this.pool.path || 'snapshot' in source.from) return false;
+    const { image, snapshot } = this.placeAt(path);
+    if (this.placeAt(sourcePath(source)).image !== image) return false;
+    await this.flush(sourcePath(source));
+    await this.parts.osd.snapshot(image, snapshot);
+    makePlace(path);
+    return true;
+  }
+
+  /** Snapshots of RBD cannot be written. */
+  seal(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  rewrite(path: string): Promise<void> {
+    return Promise.reject(new Fault('invalid', `Snapshot "${basename(path)}" is on Ceph, where snapshots cannot be changed`));
+  }
+
+  async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
+    const [source, target] = [this.placeAt(from), this.placeAt(to)];
+    if (target.kind === 'image') return this.publish(from, to);
+    await this.hide(from);
+    if (source.kind === 'snapshot') await this.parts.osd.renameSnapshot(source.image, source.snapshot, target.snapshot);
+    else if (source.kind === 'former') await this.goBack(source.image, MARKS.undo);
+    else if (target.kind === 'former') await this.orReach(from, () => this.setMark(source.image, MARKS.undo));
+    else if (target.kind === 'snapshot') return this.becomeSnapshot(from, to);
+    else if (target.kind === 'volume' && existsSync(this.formerOf(to))) return this.replace(from, to, volume);
+    else if (source.kind !== 'snapshots') await this.orReach(from, () => this.rename(source, target, to));
+    makePlace(dirname(to));
+    renameSync(from, to);
+    if (target.kind === 'volume') await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
+  }
+
+  /** Gives the volume the content of its snapshot, between the moves to and from its former content. */
+  async rollBack(snapshotPath: string, path: string): Promise<void> {
+    const { image, snapshot } = this.placeAt(snapshotPath);
+    await this.parts.content.rollBack(image, snapshot);
+    await this.replaced(path);
+  }
+
+  /** Rolls an image back to one of the `MARKS`, and removes that. */
+  async goBack(image: string, mark: string): Promise<void> {
+    await this.parts.content.rollBack(image, mark);
+    await this.parts.zombies.retireSnapshot(image, mark);
+  }
+
+  async discard(path: string): Promise<void> {
+    if (!existsSync(path)) return;
+    const { osd, held, zombies } = this.parts;
+    const { kind, image, snapshot } = this.placeAt(path);
+    const isReplaced = kind === 'volume' && existsSync(this.formerOf(path));
+    if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
+    await this.hide(path);
+    this.sealed.delete(path);
+    if (kind === 'snapshot') await zombies.retireSnapshot(image, snapshot);
+    else if (kind === 'former') await zombies.retireSnapshot(image, MARKS.former);
+    else if (isReplaced) await osd.renameSnapshot(image, MARKS.former, MARKS.undo);
+    else await this.orReach(path, () => held.releaseForGood(image, () => zombies.retireImage(image)));
+    if (readdirSync(path).length === 0) rmdirSync(path);
+    else await removeTree(path);
+  }
+
+  /** A restore keeps them, and so does the zombie of an image that is set aside. */
+  async foreignObjects(paths: readonly string[], { restored, setsAside }: ForeignSearch): Promise<ForeignObject[]> {
+    const found: ForeignObject[] = [];
+    for (const path of restored !== undefined || setsAside === true ? [] : paths) {
+      const { kind, image } = this.placeAt(path);
+      const snapshots = kind === 'volume' && existsSync(path) ? await this.parts.osd.snapshots(image) : [];
+      for (const { name } of snapshots ?? []) if (!isOwnSnapshot(name)) found.push(this.foreignSnapshot(image, name));
+    }
+    return found;
+  }
+
+  asForeign(path: string): Promise<ForeignObject[]> {
+    const { image, snapshot } = this.placeAt(path);
+    return this.parts.osd
+      .snapshots(image)
+      .then((all = []) => all.flatMap(({ name }) => (name === snapshot ? [this.foreignSnapshot(image, name)] : [])));
+  }
+
+  /** Creates and maps a staged image. Its directory comes first: by that the next start finds it. @returns the device */
+  protected async allocate(path: string, bytes: number): Promise<string> {
+    const { image } = this.placeAt(path);
+    makePlace(path);
+    await this.parts.osd.create(image, bytes);
+    return this.parts.held.map(image);
+  }
+
+  protected deviceOf(path: string): string {
+    return this.parts.held.deviceOf(this.placeAt(path).image);
+  }
+
+  private foreignSnapshot(image: string, name: string): ForeignObject {
+    const spec = this.parts.osd.spec(`${image}@${name}`);
+    return { name: `RBD snapshot "${spec}"`, removal: commandLine('rbd', 'snap', 'rm', spec) };
+  }
+
+  private async cloneImageOf(from: string, path: string, signal?: AbortSignal): Promise<void> {
+    signal?.throwIfAborted();
+    const { osd, zombies } = this.parts;
+    const { kind, image, snapshot } = this.placeAt(from);
+    const clone = (parent: string): Promise<void> => osd.clone(parent, this.placeAt(path).image);
+    const protectAndClone = (parent: string): Promise<void> => osd.protect(parent).then(() => clone(parent));
+    makePlace(path);
+    if (kind === 'image') return clone(`${image}@${snapshot}`);
+    if (kind === 'snapshot') return protectAndClone(`${image}@${snapshot}`);
+    if (isUnpackedImage(kind, from)) return this.sealImage(from).then(() => clone(`${image}@${READONLY}`));
+    await this.flush(from);
+    await zombies.withSnapshot(image, protectAndClone);
+  }
+
+  private async open(clone: string, volume: VolumeSpec | undefined, path = clone): Promise<void> {
+    const device = await this.parts.held.map(this.placeAt(clone).image);
+    await this.prepareClone(device);
+    await this.attach(device, path, volume);
+  }
+
+  private async openView(path: string, volume: VolumeSpec | undefined): Promise<string> {
+    const view = stagingPath(this.pool.path, 'view');
+    try {
+      await this.cloneImageOf(path, view);
+      await this.open(view, volume, path);
+      return view;
+    } catch (error) {
+      await this.discard(view);
+      throw error;
+    }
+  }
+
+  private sealImage(path: string): Promise<void> {
+    const { osd } = this.parts;
+    const { image } = this.placeAt(path);
+    const seal = async (): Promise<void> => {
+      await this.flush(path);
+      if ((await osd.snapshots(image))?.some(({ name }) => name === READONLY) !== true) await osd.snapshot(image, READONLY);
+      await osd.protect(`${image}@${READONLY}`);
+    };
+    const sealing = this.sealed.get(path) ?? seal();
+    this.sealed.set(path, sealing);
+    sealing.catch(() => this.sealed.delete(path));
+    return sealing;
+  }
+
+  /** Names an unpacked image for all members. If another one was faster, its image is as good. */
+  private async publish(from: string, to: string): Promise<void> {
+    const { image } = this.placeAt(from);
+    await this.sealImage(from);
+    await this.hide(from);
+    await this.parts.held.release(image);
+    await this.parts.osd.tryRename(image, this.placeAt(to).image);
+    makePlace(to);
+    await this.discard(from);
+  }
+
+  /** The new directory comes first: by that the next start finds a volume that has no row yet. */
+  private async rename(source: Place, target: Place, to: string): Promise<void> {
+    const { osd, held } = this.parts;
+    if (target.kind === 'volume') await held.lock(source.image);
+    makePlace(to);
+    try {
+      await osd.rename(source.image, target.image);
+    } catch (error) {
+      rmdirSync(to);
+      throw error;
+    }
+    held.renamed(source.image, target.image);
+  }
+
+  private async setMark(image: string, mark: string): Promise<void> {
+    await this.parts.content.requireUnused(image);
+    await this.parts.osd.snapshot(image, mark);
+  }
+
+  private async replace(staged: string, path: string, volume: VolumeSpec | undefined): Promise<void> {
+    await this.parts.content.overwrite(this.placeAt(path).image, this.placeAt(staged).image);
+    await this.discard(staged);
+    await this.replaced(path, volume);
+  }
+
+  private async replaced(path: string, volume?: VolumeSpec): Promise<void> {
+    const { image } = this.placeAt(path);
+    await this.prepareClone(this.parts.held.deviceOf(image));
+    await this.parts.osd.renameSnapshot(image, MARKS.undo, MARKS.former);
+    makePlace(path);
+    await this.reach(path, volume ?? storedAt(this.pool, path));
+  }
+
+  /** RBD takes snapshots only of an image's present content. */
+  private async becomeSnapshot(staged: string, to: string): Promise<void> {
+    const { image, snapshot } = this.placeAt(to);
+    const path = join(dirname(dirname(to)).replace(/-snapshots$/, ''), basename(dirname(to)));
+    await this.hide(path);
+    await this.orReach(path, () => this.setMark(image, MARKS.head));
+    try {
+      await this.parts.content.overwrite(image, this.placeAt(staged).image);
+      await this.parts.osd.snapshot(image, snapshot);
+      makePlace(to);
+    } finally {
+      // Without its lock, the volume's next use finds the mark and tries again.
+      await this.goBack(image, MARKS.head).catch(async (error: unknown) => {
+        await this.parts.held.release(image);
+        throw error;
+      });
+      await this.reach(path);
+    }
+    await this.discard(staged);
+  }
+
+  /** Runs a step on a hidden tree, and shows the tree again if that fails. */
+  private async orReach(path: string, step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      if (this.parts.held.has(this.placeAt(path).image)) await this.reach(path);
+      throw error;
+    }
+  }
+}
+
+/** See `ImageCache`. */
+const isUnpackedImage = (kind: Place['kind'], path: string): boolean => kind === 'staged' && basename(path).startsWith('image-');

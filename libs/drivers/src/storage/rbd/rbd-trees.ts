@@ -1,0 +1,268 @@
+import { existsSync, readdirSync, rmdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { atOnce } from '@incus/base/at-once.js';
+import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
+import { emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
+import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
+import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
+import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
+import { disksOf, FOLDERS, makeFolders, STAGING, volumePath } from '../layout/volume-layout.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import type { Copier } from '../trees/tree-copy.js';
+import { HeldImages, LANES } from './held-images.js';
+import { ImageContent } from './image-content.js';
+import { OsdPool } from './osd-pool.js';
+import { RbdDisks } from './rbd-disks.js';
+import { RbdFiles } from './rbd-files.js';
+import type { RbdParts } from './rbd-images.js';
+import { isStaged, isZombieImage, placeholderOf, volumesOfImage } from './rbd-names.js';
+import { type HeldPart, RbdVolumes } from './rbd-volumes.js';
+import { Zombies } from './zombies.js';
+
+/** How long a member that answers gets to let go of a volume that the database has moved. */
+const HANDOVER_MS = 30_000;
+
+/** The trees of a pool on Ceph. Its directory shows the volumes that this member holds, and the unpacked images of all members. */
+export class RbdTrees extends TreesWithDisks {
+  readonly movesSnapshotsTogether = true;
+  private readonly volumes: RbdVolumes;
+
+  private constructor(
+    pool: PoolSpec,
+    readonly parts: RbdParts,
+    private readonly rbdFiles: RbdFiles,
+    private readonly rbdDisks: RbdDisks,
+    onProblem: OnProblem,
+  ) {
+    super(pool, rbdFiles, rbdDisks, rbdFiles, onProblem);
+    this.volumes = new RbdVolumes(pool, parts, rbdFiles, rbdDisks);
+  }
+
+  static of(pool: PoolSpec, copier: Copier, onProblem: OnProblem): RbdTrees {
+    const osd = new OsdPool(pool);
+    const held = new HeldImages(pool, osd, onProblem);
+    const parts = { osd, held, content: new ImageContent(osd, held), zombies: new Zombies(osd, held.locks, onProblem) };
+    return new RbdTrees(pool, parts, new RbdFiles(pool, parts, copier), new RbdDisks(disksOf(pool), parts), onProblem);
+  }
+
+  /** Takes this member's volumes, and removes what a crash left. @throws Fault `unavailable` when the OSD pool cannot be used */
+  async mount(): Promise<void> {
+    const { held, zombies } = this.parts;
+    let images = await this.images();
+    makeFolders(this.pool);
+    await this.unmountAllBut((volume) => this.volumes.ownerOf(volume) !== 'other');
+    await held.load();
+    for (let isChanged = true; isChanged; images = isChanged ? await this.images() : images) {
+      await this.discardStaged(images);
+      isChanged = await this.arrangeTaken(await this.takeAll(images), images);
+    }
+    await held.releaseUnused();
+    for (const image of images) if (isZombieImage(image)) zombies.collectLater(image);
+  }
+
+  /** Lets go of everything, also without a mount before. */
+  async unmount(): Promise<void> {
+    await unmountPlace(this.pool.path);
+    await this.parts.held.load();
+    await this.parts.held.releaseUnused(true);
+    await this.discardStaged(new Set(await this.parts.osd.list()));
+    await this.parts.zombies.emptied();
+  }
+
+  /** See `Trees.locate`. */
+  async locate(volume: VolumeRef): Promise<void> {
+    await this.volumes.inTurn(volume, async () => {
+      if (await this.volumes.isHere(volume)) return;
+      // The lock may have been broken, and then the mapping is useless.
+      if (this.volumes.hasTraces(volume) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
+      const stored = this.pool.storedVolume?.(volume);
+      if (stored !== undefined) await this.take(stored, await this.images(), HANDOVER_MS);
+    });
+  }
+
+  /** See `Volumes.borrow`. */
+  async borrow(volume: VolumeRef): Promise<void> {
+    const path = volumePath(this.pool, volume);
+    const place = this.placeOf(path);
+    await this.volumes.inTurn(volume, async () => {
+      if (this.volumes.ownerOf(volume) === 'this') return;
+      if (volume.type !== 'custom' || !this.volumes.isBorrowed(volume)) await this.leave(volume);
+      if (volume.type === 'custom') makePlace(path);
+      else await this.rbdFiles.copyBorrowed(path);
+      await this.parts.held.borrow(this.rbdDisks.placeAt(place).image);
+      await this.rbdDisks.reach(place);
+    });
+  }
+
+  lend(path: string): Promise<void> {
+    return this.rbdFiles.flush(path);
+  }
+
+  async mark(path: string, order: DiskMark): Promise<MarkedDisk> {
+    await this.activate(path);
+    await this.flush(path);
+    return this.rbdDisks.markChanges(this.placeOf(path), order);
+  }
+
+  /** See `Trees.findUnknown`. */
+  async findUnknown(): Promise<void> {
+    const images = await this.images();
+    const unknown = this.candidates(images).filter((volume) => this.volumes.ownerOf(volume) === undefined);
+    await atOnce(unknown, LANES, (volume) =>
+      this.volumes.inTurn(volume, async () => {
+        if (await this.volumes.isHere(volume)) return;
+        if (!this.volumes.hasTraces(volume)) await this.volumes.requireUnwatched(volume, images);
+        await this.take(volume, images, 0);
+      }),
+    );
+  }
+
+  /** See `Trees.findImage`. */
+  async findImage(path: string): Promise<boolean> {
+    const images = await this.images();
+    for (const [trees, place] of [[this.rbdFiles, path] as const, [this.rbdDisks, this.placeOf(path)] as const]) {
+      if (images.has(trees.placeAt(place).image)) makePlace(place);
+      else if (existsSync(place)) rmdirSync(place);
+    }
+    return existsSync(path);
+  }
+
+  override async activate(path: string): Promise<void> {
+    const { kind, volume } = this.rbdFiles.placeAt(path);
+    if (volume === undefined) return;
+    await this.locate(volume);
+    if (!existsSync(volumePath(this.pool, volume)) || this.volumes.isBorrowed(volume))
+      throw this.volumes.ownerOf(volume) === 'other'
+        ? conflict(`Volume "${volume.diskName}" is in use on a different cluster member`)
+        : notFound(`Volume "${volume.diskName}" is not in OSD pool "${this.parts.osd.name}"`);
+    await super.activate(path);
+    if (kind === 'volume') await this.reach(path);
+  }
+
+  /** A volume that has come back in the meantime stays. */
+  async deactivate(path: string): Promise<void> {
+    const { volume } = this.rbdFiles.placeAt(path);
+    if (volume === undefined || !this.volumes.hasTraces(volume)) return;
+    await this.volumes.inTurn(volume, async () => {
+      if (this.volumes.ownerOf(volume) !== 'this') await this.leave(volume);
+    });
+  }
+
+  override async move(from: string, to: string, spec?: VolumeSpec): Promise<void> {
+    const { kind, volume } = this.rbdFiles.placeAt(to);
+    if (kind === 'image') {
+      // Without a note: a disk that has this name is complete, and other members may be using it.
+      if (existsSync(this.placeOf(from))) await this.rbdDisks.move(this.placeOf(from), this.placeOf(to));
+      return this.rbdFiles.move(from, to);
+    }
+    await super.move(from, to, spec);
+    if (kind === 'volume' && volume !== undefined) this.volumes.made(volume);
+  }
+
+  /** See `Trees.rollBack`. */
+  async rollBack(snapshot: string, path: string): Promise<void> {
+    const hasDisk = existsSync(this.placeOf(snapshot));
+    if (hasDisk) await this.rbdDisks.rollBack(this.placeOf(snapshot), this.placeOf(path));
+    if (hasDisk && this.rbdFiles.placeAt(path).volume?.type === 'custom') makePlace(path);
+    else await this.rbdFiles.rollBack(snapshot, path);
+  }
+
+  protected override isLinkedAtMount(place: string): boolean {
+    return this.rbdDisks.placeAt(place).kind === 'volume';
+  }
+
+  private async images(): Promise<Set<string>> {
+    const { osd } = this.parts;
+    const images = await osd.list();
+    if (images === undefined) throw new Fault('unavailable', `OSD pool "${osd.name}" not found in Ceph cluster "${osd.client.cluster}"`);
+    const placeholder = placeholderOf(this.pool);
+    if (!images.includes(placeholder))
+      throw new Fault('unavailable', `OSD pool "${osd.name}" lacks the image "${placeholder}", which marks it as this pool`);
+    return new Set(images);
+  }
+
+  /** Each volume in Ceph once. The database or the local directories decide about a name that may be a disk or files. */
+  private candidates(images: ReadonlySet<string>): VolumeRef[] {
+    const isKnown = (volume: VolumeRef): boolean => {
+      const stored = this.pool.storedVolume?.(volume);
+      if (stored !== undefined) return (stored.content ?? 'filesystem') === volume.content;
+      const hasDisk = existsSync(volumePath(disksOf(this.pool), volume));
+      return (
+        this.volumes.ownerOf(volume) === 'other' || (volume.content === 'filesystem' ? !hasDisk && this.volumes.hasTraces(volume) : hasDisk)
+      );
+    };
+    const volumes = [...images].flatMap((image) => {
+      const possible = volumesOfImage(image).filter(({ type }) => type !== 'image');
+      return (possible.length > 1 ? possible.find(isKnown) : undefined) ?? possible.slice(0, 1);
+    });
+    return [...new Map(volumes.map((volume) => [volumePath(this.pool, volume), volume])).values()];
+  }
+
+  /** This member's volumes, and those that it was creating. One that cannot be taken is tried again by its next use. */
+  private async takeAll(images: ReadonlySet<string>): Promise<HeldPart[]> {
+    const own = this.candidates(images).filter(
+      (volume) => (this.volumes.ownerOf(volume) ?? (this.volumes.hasTraces(volume) && 'this')) === 'this',
+    );
+    const taken: HeldPart[] = [];
+    await atOnce(own, LANES, (volume) =>
+      reporting(this.onProblem, `Volume "${volume.diskName}" of pool "${this.pool.name}" is unusable`, async () => {
+        taken.push(...(await this.volumes.take(volume, images, 0)));
+      }),
+    );
+    return taken;
+  }
+
+  private arrangeTaken(taken: readonly HeldPart[], images: ReadonlySet<string>): Promise<boolean> {
+    const places = new Map<string, Mountable | undefined>();
+    const disks: string[] = [];
+    for (const { trees, path, others } of taken) {
+      if (trees === this.rbdDisks) disks.push(path, ...others);
+      else {
+        places.set(path, { isMountedAs: (entry) => this.rbdFiles.isMountedAs(path, entry), mount: () => trees.reach(path) });
+        for (const other of others) places.set(other, undefined);
+      }
+    }
+    for (const image of images) {
+      const [unpacked] = volumesOfImage(image).filter(({ type }) => type === 'image');
+      if (unpacked === undefined) continue;
+      if (image.endsWith('.block')) disks.push(volumePath(disksOf(this.pool), unpacked));
+      else places.set(volumePath(this.pool, unpacked), undefined);
+    }
+    return this.arrange(places, disks);
+  }
+
+  private async take(volume: VolumeRef, images: ReadonlySet<string>, patienceMs: number): Promise<void> {
+    const path = volumePath(this.pool, volume);
+    const taken = await this.volumes.take(volume, images, patienceMs).catch((error: unknown) => {
+      throw faultFrom(`Failed to take over volume "${volume.diskName}"`, error);
+    });
+    const disks = taken.filter(({ trees }) => trees === this.rbdDisks).flatMap((part) => [part.path, ...part.others]);
+    for (const place of emptyPlaces(this.pool, disks).keys()) makePlace(place);
+    if (taken.length > 0) await this.reach(path).catch((error: unknown) => this.damaged.add(path, error));
+  }
+
+  private async leave(volume: VolumeRef): Promise<void> {
+    await this.damaged.delete(volumePath(this.pool, volume));
+    await this.volumes.leave(volume);
+  }
+
+  /** Mounts keep their devices open: those of snapshots, of staged trees, and of volumes that have gone to other members. */
+  private async unmountAllBut(isKept: (volume: VolumeRef) => boolean): Promise<void> {
+    for (const name of readdirSync(this.pool.path)) {
+      const directory = join(this.pool.path, name);
+      const type = (['container', 'virtual-machine', 'custom'] as const).find((one) => FOLDERS[one] === name);
+      if (type === undefined) await unmountPlace(directory);
+      else for (const diskName of readdirSync(directory)) if (!isKept({ type, diskName })) await unmountPlace(join(directory, diskName));
+    }
+  }
+
+  /** Staged images have random names, so one that matches a directory of this member is its own. */
+  private async discardStaged(images: ReadonlySet<string>): Promise<void> {
+    const roots = [this.pool.path, disksOf(this.pool).path].map((root) => join(root, STAGING)).filter((root) => existsSync(root));
+    const names = new Set(roots.flatMap((root) => readdirSync(root)));
+    for (const image of images) {
+      if (!isStaged(image) || !names.has(/^staging_([^+.]+)/.exec(image)?.[1] ?? '')) continue;
+      await reporting(this.onProblem, `Failed to remove RBD image "${image}"`, () => this.parts.zombies.retireImage(image));
+    }
+  }
+}

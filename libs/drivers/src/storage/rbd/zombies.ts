@@ -1,0 +1,94 @@
+import type { OnProblem } from '../programs/programs.js';
+import type { ImageLocks } from './image-locks.js';
+import type { OsdPool } from './osd-pool.js';
+import { isOwnSnapshot, isZombieImage, isZombieSnapshot, newZombieImage, newZombieSnapshot } from './rbd-names.js';
+
+/**
+ * Removes images and snapshots. As in Incus, one that has clones is renamed to a zombie and goes with the last of them. Here every
+ * image becomes a zombie first, which takes one step, and its data is removed in the background. Snapshots and clones of other
+ * programs keep it.
+ */
+export class Zombies {
+  private queue: Promise<void> = Promise.resolve();
+  private readonly queued = new Set<string>();
+  /** Zombie snapshots that are about to get their clone. */
+  private readonly pinned = new Set<string>();
+  private readonly stopped = new AbortController();
+
+  constructor(
+    private readonly osd: OsdPool,
+    private readonly locks: ImageLocks,
+    private readonly onProblem: OnProblem,
+  ) {}
+
+  /** The image is not mapped here. It need not exist. */
+  async retireImage(image: string): Promise<void> {
+    const zombie = newZombieImage(image);
+    if (await this.osd.renameIfPresent(image, zombie)) this.collectLater(zombie);
+  }
+
+  async retireSnapshot(image: string, snapshot: string): Promise<void> {
+    if (await this.osd.removeSnapshot(`${image}@${snapshot}`)) return;
+    await this.osd.renameSnapshot(image, snapshot, newZombieSnapshot());
+    this.collectLater(image);
+  }
+
+  /** Gives `clone` a snapshot of the image as it is now, which goes with its clones. */
+  async withSnapshot(image: string, clone: (snapshot: string) => Promise<void>): Promise<void> {
+    const name = newZombieSnapshot();
+    this.pinned.add(name);
+    try {
+      await this.osd.snapshot(image, name);
+      await clone(`${image}@${name}`);
+    } catch (error) {
+      this.collectLater(image);
+      throw error;
+    } finally {
+      this.pinned.delete(name);
+    }
+  }
+
+  collectLater(image: string): void {
+    if (this.queued.has(image)) return;
+    this.queued.add(image);
+    const { signal } = this.stopped;
+    this.queue = this.queue.then(async () => {
+      this.queued.delete(image);
+      try {
+        if (!signal.aborted) await this.collect(image);
+      } catch (error) {
+        if (!signal.aborted) this.onProblem(`Failed to free the space of RBD image "${image}". The next start tries again`, error);
+      }
+    });
+  }
+
+  /** Removes the zombie snapshots of an image that have no clones, then the image if it is a zombie, and then does so with its parent. */
+  async collect(image: string): Promise<void> {
+    const isZombie = isZombieImage(image);
+    const snapshots = await this.osd.snapshots(image);
+    if (snapshots === undefined) return;
+    let isNeeded = !isZombie;
+    for (const { name, protected: isProtected } of snapshots) {
+      const snapshot = `${image}@${name}`;
+      const isDead = (isZombie ? isOwnSnapshot(name) : isZombieSnapshot(name)) && !this.pinned.has(name);
+      const isFree = isDead && (isProtected === 'false' || (!(await this.osd.hasClones(snapshot)) && (await this.osd.unprotect(snapshot))));
+      if (!isFree || !(await this.osd.removeSnapshot(snapshot))) isNeeded = true;
+    }
+    const info = isNeeded ? undefined : await this.osd.info(image);
+    if (info === undefined) return;
+    await this.locks.forget(info.id);
+    await this.osd.remove(image, this.stopped.signal);
+    const { parent } = info;
+    if (parent?.pool === this.osd.name && (isZombieImage(parent.image) || isZombieSnapshot(parent.snapshot)))
+      await this.collect(parent.image);
+  }
+
+  async emptied(): Promise<void> {
+    for (let queue; queue !== this.queue; ) await (queue = this.queue);
+  }
+
+  async stop(): Promise<void> {
+    this.stopped.abort();
+    await this.emptied();
+  }
+}
