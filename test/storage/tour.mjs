@@ -7,6 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
+import { addCephfs } from './cephfs-servers.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 
 /**
@@ -25,7 +26,9 @@ const LIMIT_MS = 3600 * 1000;
  * @returns Whether everything passed.
  */
 export const tourInMachine = (kinds, modules) =>
-  inMachine('tour.sh', `KINDS='${kinds.join(' ')}'`, { modules: [...modules, 'bridge', 'veth', 'overlay'] });
+  kinds.includes('cephfs')
+    ? inMachine('tour-cephfs.sh', '', { ...LEAN, modules: [...modules, 'bridge', 'veth', 'overlay'] })
+    : inMachine('tour.sh', `KINDS='${kinds.join(' ')}'`, { modules: [...modules, 'bridge', 'veth', 'overlay'] });
 
 /**
  * Backups of everything that such pools hold: see backups.sh.
@@ -234,15 +237,16 @@ export function zfsPeersInMachine(parts) {
  * Runs a script with the installed product.
  * @param {string} script
  * @param {string} variables
- * @param {ScriptOptions} options With the module `rbd`, the machine gets a Ceph cluster.
+ * @param {ScriptOptions} options With the module `rbd` or `ceph`, the machine gets a Ceph cluster.
  * @returns Whether it succeeded.
  */
 async function inMachine(script, variables, options) {
-  if (!options.modules.includes('rbd')) return inOwnMachine(script, variables, options);
+  if (!options.modules.some((name) => name === 'rbd' || name === 'ceph')) return inOwnMachine(script, variables, options);
   await enterOwnNetwork();
-  return withCephOutside(({ hardware, fill }) =>
-    inOwnMachine(script, variables, { ...options, image: 'shared', hardware: [...(options.hardware ?? []), ...hardware] }, fill),
-  );
+  return withCephOutside(async ({ ceph, hardware, fill }) => {
+    if (options.modules.includes('ceph')) await addCephfs(ceph, 'suite');
+    return inOwnMachine(script, variables, { ...options, image: 'shared', hardware: [...(options.hardware ?? []), ...hardware] }, fill);
+  });
 }
 
 /** @param {string} script @param {string} variables @param {ScriptOptions} options @param {(payload: string) => Promise<void>} [fill] */

@@ -25,6 +25,7 @@ const PATCHED: Readonly<Record<string, readonly [path: string, patch: object]>> 
   '/profiles/{profile}': ['/1.0/profiles/p', { description: 'new' }],
   '/projects/{project}': ['/1.0/projects/q', { description: 'new' }],
   '/storage-pools/{pool}': ['/1.0/storage-pools/pool', { description: 'new' }],
+  '/storage-pools/{pool}/buckets/{bucket}': ['/1.0/storage-pools/pool/buckets/bucket', { description: 'new' }],
   '/storage-pools/{pool}/volumes/{type}/{volume}': [VOLUME, { description: 'new' }],
   '/storage-pools/{pool}/volumes/{type}/{volume}/snapshots/{snapshot}': [`${VOLUME}/snapshots/s`, { description: 'new' }],
   '/x-auth/groups/{group}': ['/1.0/x-auth/groups/g', { description: 'new' }],
@@ -66,6 +67,7 @@ beforeAll(async () => {
   await slice.ok('POST', '/1.0/profiles', { name: 'p', devices: { n: { type: 'none' } }, ...said });
   await slice.ok('POST', '/1.0/projects', { name: 'q', ...said });
   await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'v', ...said });
+  await slice.ok('POST', '/1.0/storage-pools/pool/buckets', { name: 'bucket', ...said });
   await make('/storage-pools/pool/volumes/custom/v/snapshots', { name: 's', description: 'old', expires_at: '2099-01-01T00:00:00Z' });
   await make('/images', IMAGE, { 'content-type': 'application/octet-stream', 'x-incus-aliases': 'alias=a' });
   const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
