@@ -5,6 +5,7 @@
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
  * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/performance.md.
  * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
+ * The kinds `ceph` and `cephfs` get a Ceph cluster on this host; `--tour cephfs` and `--takeover incus ceph` have scripts of their own.
  * `--backups` backs up to a restic repository, and restores from it.
  * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
  * `--docker` runs Docker in a container, with AppArmor and only cgroup 2.

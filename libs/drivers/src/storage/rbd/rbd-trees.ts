@@ -15,7 +15,7 @@ import { OsdPool } from './osd-pool.js';
 import { RbdDisks } from './rbd-disks.js';
 import { RbdFiles } from './rbd-files.js';
 import type { RbdParts } from './rbd-images.js';
-import { isStaged, isZombieImage, placeholderOf, volumesOfImage } from './rbd-names.js';
+import { isStaged, isZombieImage, newZombieImage, placeholderOf, volumesOfImage } from './rbd-names.js';
 import { type HeldPart, RbdVolumes } from './rbd-volumes.js';
 import { Zombies } from './zombies.js';
 
@@ -47,7 +47,7 @@ export class RbdTrees extends TreesWithDisks {
 
   /** Takes this member's volumes, and removes what a crash left. @throws Fault `unavailable` when the OSD pool cannot be used */
   async mount(): Promise<void> {
-    const { held, zombies } = this.parts;
+    const { held } = this.parts;
     let images = await this.images();
     makeFolders(this.pool);
     await this.unmountAllBut((volume) => this.volumes.ownerOf(volume) !== 'other');
@@ -57,7 +57,7 @@ export class RbdTrees extends TreesWithDisks {
       isChanged = await this.arrangeTaken(await this.takeAll(images), images);
     }
     await held.releaseUnused();
-    for (const image of images) if (isZombieImage(image)) zombies.collectLater(image);
+    await this.collectZombies();
   }
 
   /** Lets go of everything, also without a mount before. */
@@ -66,6 +66,7 @@ export class RbdTrees extends TreesWithDisks {
     await this.parts.held.load();
     await this.parts.held.releaseUnused(true);
     await this.discardStaged(new Set(await this.parts.osd.list()));
+    await this.collectZombies();
     await this.parts.zombies.emptied();
   }
 
@@ -256,13 +257,22 @@ export class RbdTrees extends TreesWithDisks {
     }
   }
 
-  /** Staged images have random names, so one that matches a directory of this member is its own. */
+  /** Only when what a crash left is unmapped: Ceph removes no image that is open. */
+  private async collectZombies(): Promise<void> {
+    for (const image of (await this.parts.osd.list()) ?? []) if (isZombieImage(image)) this.parts.zombies.collectLater(image);
+  }
+
+  /** Turns staged images into zombies. They have random names, so one that matches a directory of this member is its own. */
   private async discardStaged(images: ReadonlySet<string>): Promise<void> {
     const roots = [this.pool.path, disksOf(this.pool).path].map((root) => join(root, STAGING)).filter((root) => existsSync(root));
     const names = new Set(roots.flatMap((root) => readdirSync(root)));
     for (const image of images) {
       if (!isStaged(image) || !names.has(/^staging_([^+.]+)/.exec(image)?.[1] ?? '')) continue;
-      await reporting(this.onProblem, `Failed to remove RBD image "${image}"`, () => this.parts.zombies.retireImage(image));
+      await reporting(
+        this.onProblem,
+        `Failed to remove RBD image "${image}"`,
+        async () => void (await this.parts.osd.renameIfPresent(image, newZombieImage(image))),
+      );
     }
   }
 }
