@@ -64,7 +64,9 @@ export class RbdVolumes {
 
   /** Whether this member has mapped a part of the volume, or has a directory for it. */
   hasTraces(volume: VolumeRef): boolean {
-    return this.possibleParts(volume).some(({ path, image }) => this.parts.held.has(image) || existsSync(path));
+    return this.possibleParts(volume).some(
+      ({ trees, path, image }) => this.parts.held.has(image) || existsSync(path) || existsSync(trees.formerOf(path)),
+    );
   }
 
   /** Stock Incus maps a volume without a lock. @throws Fault `conflict` while any client has it open */
