@@ -58,8 +58,7 @@ export class HeldVolumes {
   async activate(volume: StorageVolumeRecord): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const isElsewhere = volume.nodeId !== this.thisMember.id && isExclusivePool(spec);
-    const isForMany = volume.contentType === 'iso' || isTrue(volume.config['security.shared']);
-    if (isElsewhere && capabilitiesOf({ driver, spec }).lendsDisks === true && (isForMany || this.arriving.has(volume.id))) {
+    if (isElsewhere && capabilitiesOf({ driver, spec }).lendsDisks === true && (isForMany(volume) || this.arriving.has(volume.id))) {
       this.loans.set(volume.id, volume);
       return driver.volumes.borrow?.(spec, refOf(volume));
     }
@@ -81,7 +80,7 @@ export class HeldVolumes {
   async settleArrival(volume: StorageVolumeRecord, isHere: boolean): Promise<void> {
     const wasExpected = this.arriving.delete(volume.id);
     if (isHere) await this.activate(volume);
-    else if (wasExpected && volume.contentType !== 'iso' && !isTrue(volume.config['security.shared'])) this.release(volume);
+    else if (wasExpected && !isForMany(volume)) this.release(volume);
   }
 
   /** @returns the member that had it */
@@ -131,6 +130,9 @@ export class HeldVolumes {
     });
   }
 }
+
+/** Whether VMs on several members may use the volume at once. */
+const isForMany = ({ contentType, config }: StorageVolumeRecord): boolean => contentType === 'iso' || isTrue(config['security.shared']);
 
 /** The instances of a fenced member have stopped, whatever their rows say. */
 function requireIdle(view: View, volume: StorageVolumeRecord): void {
