@@ -61,7 +61,7 @@ export class MomentOpener {
     return expected.instance === undefined ? openNow() : this.runtime.exclusive(expected.instance.id, 'export', openNow);
   }
 
-  /** The pool takes the instant, whoever writes to the disk. */
+  /** Reads from a snapshot in the pool, so it needs no lock against a VM that writes to the disk. */
   private openMarked(request: MomentsRequest, { instance, disks }: MomentPlan, reading: Reading): Promise<DiskMoment[]> {
     const openNow = async (): Promise<DiskMoment[]> => {
       const moments = await Promise.all(

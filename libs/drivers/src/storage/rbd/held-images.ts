@@ -233,7 +233,7 @@ export class HeldImages {
     if (hold.mayHaveLock) {
       const holder = await this.locks.holderOf(hold.id);
       if (holder?.address === hold.address) await this.locks.drop(hold.id, holder);
-      // A user with the profile `rbd` may only add entries. One that stays stops nobody.
+      // A user with the profile `rbd` may only add entries. A remaining entry does not affect new mappings.
       else
         await reporting(this.onProblem, `Failed to remove ${hold.address} from Ceph's blocklist`, () => this.locks.unblock(hold.address));
     }

@@ -240,7 +240,7 @@ export abstract class RbdImages {
     return sealing;
   }
 
-  /** Names an unpacked image for all members. If another one was faster, its image is as good. */
+  /** Gives an unpacked image its final name. If a different member has done so first, this copy is discarded. */
   private async publish(from: string, to: string): Promise<void> {
     const { image } = this.placeAt(from);
     await this.sealImage(from);
