@@ -34,8 +34,8 @@ const KINDS = {
     packages: ['lvm2', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', ...MACHINES, ...BASE],
   },
   shared: {
-    ...{ recipe: 1, kernel: 'cloud-amd64', hasZfs: false },
-    packages: ['ceph-common', 'lvm2', 'lvm2-lockd', 'sanlock', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', 'libuv1', ...BASE],
+    ...{ recipe: 2, kernel: 'cloud-amd64', hasZfs: false },
+    packages: ['ceph-common', 'lvm2', 'lvm2-lockd', 'sanlock', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', ...MACHINES, ...BASE],
   },
   // The kernel for clouds has no USB.
   devices: {
