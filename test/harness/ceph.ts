@@ -123,6 +123,8 @@ export class TestCeph {
       'mon data avail crit': 0,
       'paxos propose interval': 0.05,
       'mgr initial modules': '""',
+      // The directory has no modules. Loading Debian's takes 6 s of CPU, and `ceph df` needs none.
+      'mgr module path': join(this.folder, 'mgr.x'),
       'mgr stats period': 1,
     };
     return Object.entries(settings)

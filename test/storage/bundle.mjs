@@ -43,6 +43,7 @@ export async function bundleSuite(outfile) {
     format: 'esm',
     target: 'node20',
     plugins: [ours, mortal],
+    inject: [join(import.meta.dirname, 'mortal-timers.ts')],
     external: ['koffi'],
     banner: { js: "import { createRequire as requireOf } from 'node:module'; const require = requireOf(import.meta.url);" },
     logLevel: 'error',

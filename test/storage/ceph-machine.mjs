@@ -4,6 +4,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { CEPH_PACKAGES, ensurePackages } from '../../tools/debian.mjs';
+import { serveCephTools } from './ceph-tools-server.mjs';
 import { machineImage } from './machine-image.mjs';
 
 /**
@@ -34,20 +35,23 @@ export async function withCephOutside(work) {
   for (const words of [`tuntap add ${TAP} mode tap`, `address add ${HOST}/24 dev ${TAP}`, `link set ${TAP} up`])
     execFileSync('ip', words.split(' '));
   const ceph = await (await loadFixture()).TestCeph.start({ address: HOST });
+  const tools = await serveCephTools(ceph);
   try {
     const hardware = ['-netdev', `tap,id=ceph,ifname=${TAP},script=no,downscript=no`, '-device', 'virtio-net-pci,netdev=ceph'];
-    return await work({ ceph, hardware, fill: (payload) => fill(payload, ceph) });
+    return await work({ ceph, hardware, fill: (payload) => fill(payload, ceph, tools.address) });
   } finally {
+    tools.close();
     await ceph.stop();
     execFileSync('ip', ['link', 'delete', TAP]);
   }
 }
 
-/** `machine-start.sh` runs the file `prepare`. @param {string} payload @param {TestCeph} ceph */
-async function fill(payload, { clientFolder }) {
+/** `machine-start.sh` runs the file `prepare`. @param {string} payload @param {TestCeph} ceph @param {object} toolsAddress */
+async function fill(payload, { clientFolder }, toolsAddress) {
   await mkdir(join(payload, 'ceph'), { recursive: true });
   for (const name of ['ceph.conf', 'ceph.client.admin.keyring'])
     await writeFile(join(payload, 'ceph', name), (await readFile(join(clientFolder, name), 'utf8')).replace(clientFolder, '/etc/ceph'));
+  await writeFile(join(payload, 'ceph-tools.json'), JSON.stringify(toolsAddress));
   const lines = [
     'modprobe virtio_net',
     'udevadm settle',

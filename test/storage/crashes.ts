@@ -86,6 +86,8 @@ async function crashEverywhere(bed: Bed, step: Step, volume: VolumeSpec): Promis
   const other = { ...volume, diskName: `other-${volume.diskName}` };
   for (let at = 1, killed = true; killed; at++) {
     await prepare(bed, volume);
+    // Background work that began earlier would outlive the kill.
+    await bed.driver.settled(bed.pool);
     killed = await killedAt(at, () => step.run(bed, volume, other).then(() => bed.driver.settled(bed.pool)));
     await bed.restart({ reboot: at % REBOOT_EVERY === 0, isKilled: killed });
     try {
@@ -109,7 +111,6 @@ async function prepare(bed: Bed, volume: VolumeSpec): Promise<void> {
   await bed.write(volume, 'old');
   await bed.snapshot(volume, 's');
   await bed.write(volume, 'new');
-  await bed.driver.settled(bed.pool);
 }
 
 interface Round {

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type ChildProcess, spawn as spawnNow, type SpawnOptions } from 'node:child_process';
 import { EventEmitter } from 'node:events';
+import { spawnBesideCeph } from './ceph-tools-client.js';
 
 /**
  * Takes the place of Node's `spawn` below the drivers. A daemon that is killed does nothing any more; so what stands for one here waits
@@ -31,7 +32,7 @@ export function spawn(program: string, argv: readonly string[], options: SpawnOp
       return new EventEmitter() as ChildProcess;
     }
   }
-  return spawnNow(program, argv, options);
+  return spawnBesideCeph(program, argv) ?? spawnNow(program, argv, options);
 }
 
 /** Whether what asks belongs to one that was killed. */
