@@ -52,6 +52,16 @@ test.each([true, false])('a backup restores device nodes only in a privileged co
   expect(existsSync(inVolume(`containers/${name}2`, 'rootfs/node'))).toBe(privileged);
 });
 
+test('a privileged container mounts a custom volume at its start, and a shifted directory while it runs', () => {
+  daemon.ok(['storage', 'volume', 'create', 'p', 'plain']);
+  daemon.ok(['create', 'bb', 'trusted', '-c', 'security.privileged=true']);
+  daemon.ok(['storage', 'volume', 'attach', 'p', 'plain', 'trusted', '/data']);
+  daemon.ok(['start', 'trusted']);
+  daemon.ok(['config', 'device', 'add', 'trusted', 'work', 'disk', `source=${work}`, 'path=/work', 'shift=true']);
+  expect(daemon.ok(['exec', 'trusted', '--', 'stat', '-c', '%u', '/data', '/work']).trim()).toBe('0\n0');
+  daemon.ok(['delete', '--force', 'trusted']);
+});
+
 test('volumes of the default project lose their device nodes once a restricted project shares them', () => {
   daemon.ok(['storage', 'volume', 'create', 'p', 'v']);
   plantNode(inVolume('custom/default_v', 'node'));

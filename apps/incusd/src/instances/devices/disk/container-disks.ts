@@ -29,7 +29,8 @@ export class ContainerDisks {
     for (const [name, device] of attachedDisks(instance.expandedDevices)) {
       const mount = await this.mount(spec, instance, name, device);
       if (mount === undefined) continue;
-      mounts.push(mount);
+      // A privileged container has no ID map, and LXC refuses an idmapped mount without one.
+      mounts.push({ ...mount, idmapped: mount.idmapped && idmap.length > 0 });
       limited.push({ path: pathOf(mount), limits: limitsOf(device) });
     }
     const isLimited = ({ limits }: (typeof limited)[number]): boolean => Object.keys(limits).length > 0;
