@@ -147,6 +147,10 @@ async function foreignUser(uid: string): Promise<S3Client> {
     const successor = await foreignUser('p-reused');
     expect(() => bucket('delete', 's3', 'reused')).toThrow('may belong to a different application');
     expect(() => bucket('key', 'create', 's3', 'reused', 'mine')).toThrow('may belong to a different application');
+    await gateway.admin('subuser', 'create', '--uid=p-reused', '--subuser=app', '--key-type=s3', '--access-key=known', '--secret=secret');
+    const [before, put] = [await gateway.user('p-reused'), JSON.stringify({ role: 'admin', 'access-key': 'known', 'secret-key': 'mine' })];
+    expect(cluster.refused(1, 'query', '-X', 'PUT', '-d', put, `${ROUTE}/reused/keys/admin`)).toContain('different application');
+    expect(await gateway.user('p-reused')).toEqual(before);
     expect(await statusOf(successor, 'GET', '/')).toBe(200);
     await gateway.admin('user', 'rm', '--uid=p-reused');
     bucket('delete', 's3', 'reused');

@@ -57,7 +57,10 @@ export class GatewaySettlement {
       intent.id,
       (view) => listBucketKeys(view, intent.id).find((key) => key.name === intent.key),
       async ({ accessKeys }, key) => {
-        const stored = { name, accessKeys: intent.accessKey === undefined ? accessKeys : [...accessKeys, intent.accessKey] };
+        // A client chose the intent's access key, and may have named that of a foreign user. It proves ownership only for the removal of
+        // a new key, whose bucket was checked before.
+        const pending = key === undefined && intent.accessKey !== undefined ? [intent.accessKey] : [];
+        const stored = { name, accessKeys: [...accessKeys, ...pending] };
         if (key !== undefined && !(await buckets.grantKey(spec.config, stored, key))) throw accessKeyTaken();
         await buckets.revokeKey(spec.config, stored, intent.key, key?.['access-key']);
       },
