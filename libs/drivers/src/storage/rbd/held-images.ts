@@ -30,6 +30,8 @@ interface Hold extends Mapping {
   isBorrowed: boolean;
   /** When Ceph last named this mapping as the holder. Undefined: it does not have the lock. */
   confirmedAtMs: number | undefined;
+  /** This mapping's lock as Ceph last reported it, which saves a query when it is dropped. */
+  record?: Holder | undefined;
 }
 
 export interface Claim {
@@ -41,7 +43,9 @@ export interface Claim {
 /** Commands of Ceph that run side by side when a pool is mounted. */
 export const LANES = 8;
 const CONFIRMED_MS = 5_000;
-const HANDOVER_PAUSE_MS = 100;
+/** A holder that is letting go gets these pauses before it is asked about, which starts programs on both members and slows it down. */
+const FIRST_PAUSES_MS = [100, 200, 400];
+const HANDOVER_PAUSE_MS = 400;
 
 /**
  * The images that this member has mapped.
@@ -56,6 +60,9 @@ export class HeldImages {
   readonly locks: ImageLocks;
   private readonly holds = new Map<string, Hold>();
   private readonly directory: string;
+  /** When Ceph last answered a query for a lock of this member. */
+  private answeredAtMs = -Infinity;
+  private answer: Promise<unknown> | undefined;
 
   constructor(
     private readonly pool: PoolSpec,
@@ -83,7 +90,7 @@ export class HeldImages {
         });
       const hold = { ...mapping, file, mayHaveLock, isBorrowed, confirmedAtMs: undefined };
       // A failure here fails the mount: a guest may be running on this mapping.
-      const isHolder = mayHaveLock && (await isMapped(hold)) && (await this.locks.holderOf(hold.id))?.address === hold.address;
+      const isHolder = mayHaveLock && (await isMapped(hold)) && (await this.ownRecord(hold)) !== undefined;
       if (isHolder) this.inherited.set(hold.id, hold);
       else if (isBorrowed && (await isMapped(hold))) this.holds.set(image, hold);
       else await settle(() => this.end(image, hold));
@@ -159,9 +166,15 @@ export class HeldImages {
     const hold = this.holdOf(image);
     if (hold.confirmedAtMs !== undefined) return true;
     hold.mayHaveLock = true;
+    hold.record = undefined;
     await this.note(image, hold);
     const deadlineMs = performance.now() + (claim?.patienceMs ?? 0);
+    const firstPauses = [...FIRST_PAUSES_MS];
     while (!(await this.locks.take(hold.id, { member: this.pool.member ?? '', address: hold.address }))) {
+      if (firstPauses.length > 0 && performance.now() < deadlineMs) {
+        await pause(firstPauses.shift());
+        continue;
+      }
       const holder = await this.locks.holderOf(hold.id);
       if (holder === undefined) continue;
       if (holder.address === hold.address) break;
@@ -194,9 +207,17 @@ export class HeldImages {
     const hold = this.holds.get(image);
     if (hold?.confirmedAtMs === undefined) return false;
     if (performance.now() - hold.confirmedAtMs < CONFIRMED_MS) return true;
-    const isHolder = (await this.locks.holderOf(hold.id))?.address === hold.address;
+    hold.record = await this.ownRecord(hold);
+    const isHolder = hold.record !== undefined;
     hold.confirmedAtMs = isHolder ? performance.now() : undefined;
     return isHolder;
+  }
+
+  /** Before an unmount, which would hang while Ceph is silent. A recent answer about any image will do. @throws Fault `unavailable` */
+  async requireAnswer(image: string): Promise<void> {
+    if (!this.isLocked(image) || performance.now() - this.answeredAtMs < CONFIRMED_MS) return;
+    this.answer ??= this.isStillLocked(image).finally(() => (this.answer = undefined));
+    await this.answer;
   }
 
   renamed(from: string, to: string): void {
@@ -231,13 +252,19 @@ export class HeldImages {
   private async end(name: string, hold: Hold): Promise<void> {
     await this.unmap(name, hold);
     if (hold.mayHaveLock) {
-      const holder = await this.locks.holderOf(hold.id);
-      if (holder?.address === hold.address) await this.locks.drop(hold.id, holder);
+      const record = hold.record ?? (await this.ownRecord(hold));
+      const isDropped = record !== undefined && (await this.locks.drop(hold.id, record));
       // A user with the profile `rbd` may only add entries. A remaining entry does not affect new mappings.
-      else
+      if (!isDropped)
         await reporting(this.onProblem, `Failed to remove ${hold.address} from Ceph's blocklist`, () => this.locks.unblock(hold.address));
     }
     await rm(hold.file, { force: true });
+  }
+
+  private async ownRecord({ id, address }: Mapping): Promise<Holder | undefined> {
+    const holder = await this.locks.holderOf(id);
+    this.answeredAtMs = performance.now();
+    return holder?.address === address ? holder : undefined;
   }
 
   private async unmap(name: string, hold: Hold): Promise<void> {

@@ -42,9 +42,9 @@ export class ImageLocks {
     return found && { member: found.cookie, address: found.description, locker: found.name };
   }
 
-  /** Removes this holder's record, and never that of a later one. */
-  async drop(id: string, { locker, member }: Holder): Promise<void> {
-    await this.unlessMissing('lock', 'break', objectOf(id), LOCK, locker, `--lock-cookie=${member}`);
+  /** Removes this holder's record, and never that of a later one. @returns false when it was gone already */
+  drop(id: string, { locker, member }: Holder): Promise<boolean> {
+    return this.unlessMissing('lock', 'break', objectOf(id), LOCK, locker, `--lock-cookie=${member}`);
   }
 
   /** For an image that is deleted. */
@@ -66,10 +66,11 @@ export class ImageLocks {
     await this.osd.client.ok('ceph', ['osd', 'blocklist', 'rm', address]);
   }
 
-  private async unlessMissing(...words: readonly string[]): Promise<void> {
+  private async unlessMissing(...words: readonly string[]): Promise<boolean> {
     const args = this.words(...words);
     const result = await this.osd.client.run('rados', args);
     if (!isMissing(result)) succeeded('rados', args, result);
+    return result.exitCode === 0;
   }
 
   private words(...words: readonly string[]): string[] {

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
+import { sharedRead } from '@incus/base/shared-read.js';
 import { emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
 import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
@@ -26,6 +27,7 @@ const HANDOVER_MS = 30_000;
 export class RbdTrees extends TreesWithDisks {
   readonly movesSnapshotsTogether = true;
   private readonly volumes: RbdVolumes;
+  private readonly sharedImages = sharedRead(() => this.images());
 
   private constructor(
     pool: PoolSpec,
@@ -77,7 +79,7 @@ export class RbdTrees extends TreesWithDisks {
       // The lock may have been broken, and then the mapping is useless.
       if (this.volumes.hasTraces(volume) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
       const stored = this.pool.storedVolume?.(volume);
-      if (stored !== undefined) await this.take(stored, await this.images(), HANDOVER_MS);
+      if (stored !== undefined) await this.take(stored, await this.sharedImages(), HANDOVER_MS);
     });
   }
 

@@ -127,8 +127,7 @@ export class RbdVolumes {
     const { held } = this.parts;
     this.here.delete(volumePath(this.pool, volume));
     for (const { trees, path, image } of this.possibleParts(volume)) {
-      // With a silent Ceph this fails in time, and the unmount would hang.
-      await held.isStillLocked(image);
+      await held.requireAnswer(image);
       const places = [snapshotsPath(trees.pool, volume), trees.formerOf(path), path];
       for (const place of places) await trees.hide(place);
       await held.release(image);
