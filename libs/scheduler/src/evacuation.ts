@@ -25,6 +25,8 @@ export interface MovableInstance {
   readonly policy: EvacuationMode;
   /** What of it cannot go to another member. Undefined: everything can. */
   readonly bound: string | undefined;
+  /** A move to a different member copies none of its volumes. */
+  readonly isOnSharedStorage?: boolean;
   readonly isRunning: boolean;
   /** It runs, and its memory can be saved or sent to another member. */
   readonly canMoveLive: boolean;

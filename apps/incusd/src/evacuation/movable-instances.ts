@@ -5,7 +5,9 @@ import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
 import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import {
   type Evacuation,
   type EvacuationInput,
@@ -31,7 +33,7 @@ import { RemoteInstances } from '../instances/listing/remote-instances.service.j
 import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 import { withReplicas } from './replicated-wish.js';
-import { dependentDisks, isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
@@ -118,6 +120,7 @@ export class MovableInstances {
       location: record.location,
       policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
       bound: boundDevice(view, devices),
+      isOnSharedStorage: isOnSharedStorage(view, record),
       isRunning,
       canMoveLive:
         isRunning &&
@@ -143,6 +146,11 @@ export class MovableInstances {
 }
 
 const UP: ReadonlySet<number> = new Set([StatusCode.Running, StatusCode.Ready, StatusCode.Frozen]);
+
+function isOnSharedStorage(view: View, { nodeId, devices, expandedDevices }: InstanceRecord): boolean {
+  const pool = findStoragePool(view, nodeId, Object.values(expandedDevices).find(isRootDisk)?.['pool'] ?? '');
+  return pool !== undefined && isSharedPool(pool) && dependentDisks(devices).length === 0;
+}
 
 /** The first device that exists on this member only, in the contract's order of looking. */
 function boundDevice(view: View, devices: DevicesMap): string | undefined {

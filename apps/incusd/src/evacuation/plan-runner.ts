@@ -11,9 +11,7 @@ import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { askedOf } from './asked-step.js';
 import { InstanceSteps } from './instance-steps.service.js';
-
-/** Moving is mostly disk and network: a few at a time keep both busy, more would only make each of them late. */
-const AT_ONCE = 4;
+import { inLanes } from './plan-lanes.js';
 
 /** What came of one instance. */
 export interface InstanceResult {
@@ -55,14 +53,10 @@ export class PlanRunner {
     signal: AbortSignal,
   ): Promise<InstanceResult[]> {
     const results: InstanceResult[] = [];
-    const waiting = plans.values();
-    const worker = async (): Promise<void> => {
-      for (const plan of waiting) {
-        results.push(await this.runOne(caller, plan, watcher, signal));
-        watcher.finished(results);
-      }
-    };
-    await Promise.all(Array.from({ length: AT_ONCE }, worker));
+    await inLanes(plans, async (plan) => {
+      results.push(await this.runOne(caller, plan, watcher, signal));
+      watcher.finished(results);
+    });
     return results;
   }
 
