@@ -133,7 +133,7 @@ export class MoveSettlement {
       const isLeft = isLeftToReplication(tx, this.thisMember.id, volume);
       return { belongsHere, isHere, isLeft, isElsewhere: instance !== undefined && !isHere && isVolumeOf(tx, instance.nodeId, volume) };
     });
-    await this.settleVm(volume, isHere);
+    await this.settleVm(volume, kind, isHere);
     if (belongsHere) this.volumes.link(volume);
     else if (isElsewhere && this.volumes.isShared(volume)) await this.volumes.release(volume);
     else if (!isLeft) await this.volumes.remove(volume);
@@ -143,7 +143,7 @@ export class MoveSettlement {
   }
 
   /** A live-migrated VM is paused at both ends until this resumes or ends it. */
-  private async settleVm(volume: InstanceVolume, isHere: boolean): Promise<void> {
+  private async settleVm(volume: InstanceVolume, kind: MoveEnd['kind'], isHere: boolean): Promise<void> {
     const driver = this.runtime.allDrivers.find(({ type }) => type === volume.type);
     if (driver === undefined || !canMoveLive(driver)) return;
     const instance = await this.store.read((view) => findInstance(view, volume.project, volume.name));
@@ -155,7 +155,8 @@ export class MoveSettlement {
       return this.volumes.settleLoan(volume, attached, false);
     }
     await this.volumes.settleLoan(this.specs.volumeOf(instance), attached, await driver.isFrozen({ id, key: volume.key }));
-    const handle = await driver.resumeLocally(this.specs.known(instance));
+    const wasBorrowed = kind === 'arrival' && this.volumes.isExclusive(this.specs.volumeOf(instance));
+    const handle = await driver.resumeLocally(this.specs.known(instance), { wasBorrowed });
     if (handle === undefined) return;
     if (!this.runtime.isRunning(id)) this.runtime.started(id, handle, Date.now(), undefined);
     this.runtime.setFrozen(id, await driver.isFrozen({ id, key: volume.key }));

@@ -24,6 +24,11 @@ export interface LocalCopyOrder extends LiveOrder {
   readonly areDisksBlank: boolean;
 }
 
+export interface ResumeOrder {
+  /** The instance may have arrived on a copy of its volume's files, which the volume covers now. See `Volumes.borrow`. */
+  readonly wasBorrowed: boolean;
+}
+
 /**
  * Ability to live-migrate an instance. When both sides have succeeded, the instance is paused on both, until `resumeLocally` and
  * `endLocally` decide where it runs. So a crash in between never leaves it running twice.
@@ -44,7 +49,7 @@ export interface LiveMoving {
    * Resumes the instance on this side, source or target, also after a crash of the daemon. Safe to repeat. @returns Undefined if it has
    * stopped.
    */
-  resumeLocally(spec: InstanceSpec): Promise<InstanceHandle | undefined>;
+  resumeLocally(spec: InstanceSpec, order?: ResumeOrder): Promise<InstanceHandle | undefined>;
   /** Removes everything of the instance here except its volume, because it runs on the other side. Safe to repeat. */
   endLocally(ref: InstanceRef): Promise<void>;
 }

@@ -13,7 +13,7 @@ import type { HostCpu, RunningCpu } from '../capabilities/cpu-features.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
 import type { GraphicalConsole } from '../capabilities/graphical-console.js';
 import type { GuestConnecting, GuestEvent, GuestServing } from '../capabilities/guest-connections.js';
-import type { LiveConnect, LiveMoving, LiveOrder, LocalCopyOrder } from '../capabilities/live-migration.js';
+import type { LiveConnect, LiveMoving, LiveOrder, LocalCopyOrder, ResumeOrder } from '../capabilities/live-migration.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
 import { isRunning } from '../../host/detached.js';
@@ -168,8 +168,8 @@ export class QemuDriver
     return endLocally(this.runtime, ref);
   }
 
-  resumeLocally(spec: VmSpec): Promise<InstanceHandle | undefined> {
-    return resumeLocally(this.runtime, spec);
+  resumeLocally(spec: VmSpec, order?: ResumeOrder): Promise<InstanceHandle | undefined> {
+    return resumeLocally(this.runtime, spec, order);
   }
 
   recover(ref: InstanceRef): Promise<InstanceHandle | undefined> {

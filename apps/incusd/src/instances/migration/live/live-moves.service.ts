@@ -15,6 +15,7 @@ import {
   type LiveMoving,
   type LiveOrder,
   type LocalCopyOrder,
+  type ResumeOrder,
 } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { devicesOfType, rootDisk } from '../../core/device-selectors.js';
@@ -145,7 +146,7 @@ export class LiveMoves {
       changes: configChanges(instance.config, here.config),
       begin: async () => {
         await this.volumes.settleLoan(volume, attachedVolumes(instance), true);
-        const handle = await resume();
+        const handle = await resume({ wasBorrowed: this.volumes.isExclusive(volume) });
         this.runtime.arrive(instance.id);
         this.runtime.started(instance.id, handle, Date.now(), spec);
       },
@@ -158,12 +159,12 @@ export class LiveMoves {
     spec: InstanceSpec,
     accept: LiveConnect,
     signal: AbortSignal,
-  ): Promise<() => Promise<InstanceHandle>> {
+  ): Promise<(order?: ResumeOrder) => Promise<InstanceHandle>> {
     const driver = this.driverOf(instance);
     refuseObstacle(driver, spec);
     await driver.receiveLive(spec, accept, signal);
-    return async () => {
-      const handle = await driver.resumeLocally(spec);
+    return async (order) => {
+      const handle = await driver.resumeLocally(spec, order);
       if (handle === undefined) throw new Fault('internal', 'The VM stopped on the target before it could resume');
       return handle;
     };

@@ -1,7 +1,7 @@
 /** The driver's steps of a live migration; see `LiveMoving`. */
 import { mkdir } from 'node:fs/promises';
 import type { InstanceHandle, InstanceRef } from '../../driver.js';
-import type { LiveConnect, LiveOrder, LocalCopyOrder } from '../../capabilities/live-migration.js';
+import type { LiveConnect, LiveOrder, LocalCopyOrder, ResumeOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { bytesOfDisks, DiskMirrors, endMirrors } from '../migration/disk-mirror.js';
 import { LiveDeadline } from '../migration/live-deadline.js';
@@ -77,7 +77,7 @@ export async function endLocally(runtime: QemuRuntime, ref: InstanceRef): Promis
   await runtime.release(ref);
 }
 
-export async function resumeLocally(runtime: QemuRuntime, spec: VmSpec): Promise<InstanceHandle | undefined> {
+export async function resumeLocally(runtime: QemuRuntime, spec: VmSpec, order?: ResumeOrder): Promise<InstanceHandle | undefined> {
   const vm = await runtime.vms.find(spec);
   if (vm === undefined) return undefined;
   if (!vm.takeArrival()) {
@@ -90,7 +90,7 @@ export async function resumeLocally(runtime: QemuRuntime, spec: VmSpec): Promise
   await vm.lostDisks.catchUp();
   await keepArrivedTpm(spec);
   await runtime.nicsOf(spec).arrive();
-  await followNvram(vm.monitor, vm.process.pid, spec);
+  if (order?.wasBorrowed === true) await followNvram(vm.monitor, vm.process.pid, spec);
   await runtime.unmarkMoving(spec);
   void runtime.links.restore(vm, spec);
   return { pid: vm.process.pid };
