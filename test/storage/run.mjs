@@ -15,7 +15,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { copyFile, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ensurePackages, stockIncus, TEST_PACKAGES, VIRTUAL_MACHINE_PACKAGES } from '../../tools/debian.mjs';
@@ -25,6 +25,7 @@ import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
 import { addCephfs } from './cephfs-servers.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 import { machineImage } from './machine-image.mjs';
+import { compareSpeed } from './speed.mjs';
 import {
   apparmorInMachine,
   backupsInMachine,
@@ -32,7 +33,6 @@ import {
   exchangeInMachine,
   hardwareInMachine,
   networksInMachine,
-  speedInMachine,
   takeoverInMachine,
   tourInMachine,
   vsockInMachine,
@@ -41,7 +41,6 @@ import {
 
 /**
  * @import { Versions } from './machine-image.mjs'
- * @import { Timing } from './tour.mjs'
  */
 
 const root = join(import.meta.dirname, '../..');
@@ -87,7 +86,10 @@ if (values.backups) process.exit((await backupsInMachine(kinds, modulesOf(kinds)
 if (values.tour) process.exit((await tourInMachine(kinds, modulesOf(kinds))) ? 0 : 1);
 
 if (values['zfs-peers']) process.exit((await zfsPeersInMachine(positionals)) ? 0 : 1);
-if (values.speed) process.exit((await compareSpeed()) ? 0 : 1);
+if (values.speed) {
+  const pools = positionals.length > 0 ? positionals : ['zfs', 'lvm'];
+  process.exit((await compareSpeed(pools, modulesOf(pools))) ? 0 : 1);
+}
 if (values.apparmor) process.exit((await apparmorInMachine(positionals)) ? 0 : 1);
 if (values.docker) process.exit((await dockerInMachine()) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
@@ -144,43 +146,6 @@ try {
 }
 console.log(`${[...passed.values()].reduce((sum, count) => sum + count, 0)} passed, ${failed.length} failed`);
 process.exitCode = failed.length === 0 ? 0 : 1;
-
-/** Medians in milliseconds. */
-async function compareSpeed() {
-  stockIncus(cache);
-  /** @type {Map<string, { ours: number[], stock: number[] }>} */
-  const times = new Map();
-  /** @param {Timing} timing */
-  const onTime = ({ kind, what, server, ms }) => {
-    const name = `${kind}: ${what}`;
-    if (!times.has(name)) times.set(name, { ours: [], stock: [] });
-    times.get(name)?.[server].push(ms);
-  };
-  const [pools, rounds] = [positionals.length > 0 ? positionals : ['zfs', 'lvm'], positionals.includes('ceph') ? 3 : 11];
-  const isDone = await speedInMachine(pools, modulesOf(pools), { stock: join(cache, 'stock-incus'), rounds, onTime });
-  /** @param {readonly number[]} all */
-  const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1] ?? NaN;
-  const rows = [...times].map(
-    ([what, { ours, stock }]) =>
-      `| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x | ≤ 1x |`,
-  );
-  const text = `## ZFS and LVM
-
-Written by \`npm run test:storage -- --speed\` on ${new Date().toISOString().slice(0, 10)}: our daemon beside stock Incus 6.0.4, with a BusyBox
-container, medians of ${rounds} turns. Both run in one emulated machine, so only the ratios carry over to real hardware. The host had
-${availableParallelism()} cores and a load of ${loadavg()[1]?.toFixed(1)}.
-
-| What | Ours | Stock | Ratio | Target |
-|---|---|---|---|---|
-${rows.join('\n')}
-`;
-  console.log(text);
-  if (isDone && positionals.length === 0) {
-    writeFileSync(join(root, 'test/bench/results/pools.md'), text);
-    execFileSync(process.execPath, [join(root, 'tools/generate/performance.mjs')]);
-  }
-  return isDone;
-}
 
 /** @param {readonly string[]} names */
 function modulesOf(names) {

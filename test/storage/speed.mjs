@@ -1,0 +1,60 @@
+/** `npm run test:storage -- --speed [KIND...]`: the times of speed.sh as a section of docs/performance.md. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { availableParallelism, loadavg } from 'node:os';
+import { join } from 'node:path';
+import { stockIncus } from '../../tools/debian.mjs';
+import { cache } from '../fixtures/images/debian-tree.mjs';
+import { speedInMachine } from './tour.mjs';
+
+/** @import { Timing } from './tour.mjs' */
+
+const root = join(import.meta.dirname, '../..');
+/** By the kinds of pools. The results of other combinations are only printed. */
+const SECTIONS = new Map([
+  ['zfs lvm', { file: 'pools.md', title: 'ZFS and LVM', flags: '--speed' }],
+  ['ceph', { file: 'pools-ceph.md', title: 'Ceph', flags: '--speed ceph' }],
+]);
+
+/**
+ * @param {readonly string[]} pools
+ * @param {readonly string[]} modules
+ * @returns Whether all rounds ran.
+ */
+export async function compareSpeed(pools, modules) {
+  stockIncus(cache);
+  /** @type {Map<string, { ours: number[], stock: number[] }>} */
+  const times = new Map();
+  /** @param {Timing} timing */
+  const onTime = ({ kind, what, server, ms }) => {
+    const name = `${kind}: ${what}`;
+    if (!times.has(name)) times.set(name, { ours: [], stock: [] });
+    times.get(name)?.[server].push(ms);
+  };
+  const rounds = pools.includes('ceph') ? 3 : 11;
+  const isDone = await speedInMachine(pools, modules, { stock: join(cache, 'stock-incus'), rounds, onTime });
+  /** @param {readonly number[]} all */
+  const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1] ?? NaN;
+  const rows = [...times].map(
+    ([what, { ours, stock }]) =>
+      `| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x | ≤ 1x |`,
+  );
+  const kinds = pools.join(' ');
+  const { file, title, flags } = SECTIONS.get(kinds) ?? { file: undefined, title: kinds, flags: `--speed ${kinds}` };
+  const text = `## ${title}
+
+Written by \`npm run test:storage -- ${flags}\` on ${new Date().toISOString().slice(0, 10)}: our daemon beside stock Incus 6.0.4, with a BusyBox
+container, medians of ${rounds} turns. Both run in one emulated machine, so only the ratios carry over to real hardware. The host had
+${availableParallelism()} cores and a load of ${loadavg()[1]?.toFixed(1)}.
+
+| What | Ours | Stock | Ratio | Target |
+|---|---|---|---|---|
+${rows.join('\n')}
+`;
+  console.log(text);
+  if (isDone && file !== undefined) {
+    writeFileSync(join(root, 'test/bench/results', file), text);
+    execFileSync(process.execPath, [join(root, 'tools/generate/performance.mjs')]);
+  }
+  return isDone;
+}
