@@ -1,5 +1,6 @@
 import type { Probes } from '../../host/host-check.js';
 import { hasModule } from '../../host/module-check.js';
+import { cephVersion } from '../ceph/ceph-version.js';
 import type { Images } from '../contract/images.js';
 import type { Pools } from '../contract/pools.js';
 import type { Snapshots } from '../contract/snapshots.js';
@@ -35,7 +36,7 @@ export const CEPHFS: StorageDriverDefinition = {
   probes: (use): Probes =>
     use.isUsed || use.isAvailable ? { cephfs: () => probeDriver(use, TOOLS, ['ceph', 'CEPH_FS', 'CephFS pools']) } : {},
   load: async (options) => {
-    const version = /^ceph version (\S+)/.exec((await runIfInstalled(['rbd', '--version'], options.onProblem))?.stdout ?? '')?.[1];
+    const version = await cephVersion(options.onProblem);
     if (version === undefined || (await runIfInstalled(['setfattr', '--version'], options.onProblem)) === undefined) return undefined;
     return (await hasModule('ceph', 'CEPH_FS')) ? cephfsDriver(version, options) : undefined;
   },

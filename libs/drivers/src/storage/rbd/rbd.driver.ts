@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import type { Probes } from '../../host/host-check.js';
 import { hasModule } from '../../host/module-check.js';
+import { cephVersion } from '../ceph/ceph-version.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
-import { runIfInstalled } from '../programs/programs.js';
 import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { TreeCopier } from '../trees/tree-copy.js';
 import { RBD_BUS } from './kernel-devices.js';
@@ -31,7 +31,7 @@ export const CEPH: StorageDriverDefinition = {
   probes: (use): Probes =>
     use.isUsed || use.isAvailable ? { ceph: () => probeDriver(use, TOOLS, ['rbd', 'BLK_DEV_RBD', 'Ceph pools']) } : {},
   load: async (options) => {
-    const version = /^ceph version (\S+)/.exec((await runIfInstalled(['rbd', '--version'], options.onProblem))?.stdout ?? '')?.[1];
+    const version = await cephVersion(options.onProblem);
     return version !== undefined && (existsSync(RBD_BUS) || (await hasModule('rbd', 'BLK_DEV_RBD')))
       ? cephDriver(version, options)
       : undefined;
