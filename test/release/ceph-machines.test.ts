@@ -79,3 +79,7 @@ test('backups of a running VM follow its changes by snapshots in Ceph, also afte
   incus('start v1');
   expect(await inGuest('cat /disk/mark')).toBe('third');
 });
+
+test('no daemon has made a synchronous call on a mounted image', () => {
+  expect(cluster.blockingCalls()).toBe('');
+});

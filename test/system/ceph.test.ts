@@ -75,3 +75,7 @@ test('a member keeps its volumes over a crash of its daemon, and the last member
   expect(await cluster.ceph.run('rados', 'lspools')).not.toContain('shared');
   expect(cluster.members.flatMap((member) => member.clients.devices)).toEqual([]);
 });
+
+test('no daemon has made a synchronous call on a mounted image', () => {
+  expect(cluster.blockingCalls()).toBe('');
+});

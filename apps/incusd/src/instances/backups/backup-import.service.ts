@@ -1,4 +1,4 @@
-import { lstatSync } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
@@ -6,6 +6,7 @@ import { invalid } from '@incus/base/fault.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import { ifPresent } from '@incus/drivers/host/if-present.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
@@ -105,7 +106,6 @@ const arrivedOf = ({ backup, volume, snapshots }: ImportPlan, file: string): Arr
 });
 
 async function requireRoot(type: InstanceType, directory: string): Promise<void> {
-  const isWhole =
-    type === 'container' ? lstatSync(join(directory, 'rootfs'), { throwIfNoEntry: false })?.isDirectory() : await holdsDisk(directory);
+  const isWhole = type === 'container' ? (await ifPresent(lstat(join(directory, 'rootfs'))))?.isDirectory() : await holdsDisk(directory);
   if (isWhole !== true) throw invalid('Backup is missing a rootfs');
 }

@@ -15,6 +15,7 @@ import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@i
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isMissing } from '@incus/drivers/host/if-present.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
+import { within } from '../../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { Log } from '../../log.js';
@@ -35,6 +36,9 @@ const SETTLE_MS_MAX = 500;
 /** How long a stop of the daemon waits for the files that are out of date, in milliseconds. */
 const FLUSH_MS = 3_000;
 
+/** After a write has taken this long, the files in other pools no longer wait for it. */
+const STALLED_MS = 2_000;
+
 export const DESCRIPTION_FILE = 'backup.yaml';
 
 /**
@@ -44,6 +48,7 @@ export const DESCRIPTION_FILE = 'backup.yaml';
  * 1. It follows the change feed, so it sees every change, whichever member made it.
  * 2. It records the revision up to which all files are written. The next daemon resumes from there.
  * 3. A file that cannot be written, because its pool is unavailable, is retried at the instance's next change or the next daemon start.
+ * 4. A write that hangs, as on a silent Ceph, delays only the files of its own pool.
  */
 @Injectable()
 export class DescriptionKeeper {
@@ -59,6 +64,8 @@ export class DescriptionKeeper {
   private hasFailed = false;
   /** Busy instances whose file is written when their current activity ends, by key. */
   private readonly postponed = new Map<number, Promise<void>>();
+  /** Writes that take too long, by the name of their pool. */
+  private readonly stalled = new Map<string, Promise<unknown>>();
   /** The duration of the last write. */
   private lastMs = 0;
 
@@ -101,17 +108,21 @@ export class DescriptionKeeper {
     // Waits only for the current write, not for busy instances: the next daemon resumes from the recorded revision.
     await this.oneByOne.run('file', () => Promise.resolve());
     // Otherwise the next start would go through every commit since the last one that concerned an instance.
-    const isDone = this.working === undefined && this.stale.size === 0 && this.postponed.size === 0 && !this.allStale && !this.hasFailed;
+    const isDone = this.working === undefined && this.stale.size === 0 && !this.allStale && this.isAllWritten;
     if (isDone && this.heard > 0) this.note(this.heard);
   }
 
   /** Resolves when every file has all changes that were committed before this call. */
   async settled(): Promise<void> {
     for (;;) {
-      const next = this.working ?? this.postponed.values().next().value;
+      const next = this.working ?? this.postponed.values().next().value ?? this.stalled.values().next().value;
       if (next === undefined) return;
       await next;
     }
+  }
+
+  private get isAllWritten(): boolean {
+    return !this.hasFailed && this.postponed.size === 0 && this.stalled.size === 0;
   }
 
   private async written(): Promise<void> {
@@ -176,7 +187,7 @@ export class DescriptionKeeper {
     const begunMs = performance.now();
     await Promise.all(ids.map((id) => this.writeInTurn(id)));
     this.lastMs = performance.now() - begunMs;
-    if (!this.hasFailed && this.postponed.size === 0) this.note(upTo);
+    if (this.isAllWritten) this.note(upTo);
   }
 
   /** If the disk is full, the next daemon writes some files again. */
@@ -194,27 +205,41 @@ export class DescriptionKeeper {
   private async writeInTurn(id: number): Promise<void> {
     const writeIfFree = async (): Promise<void> => {
       if (this.isStopping) this.hasFailed = true;
-      else if (this.runtime.isBusy(id)) this.postpone(id);
-      else {
-        this.postponed.delete(id);
-        await this.runtime.exclusive(id, 'describe', () => this.write(id));
-      }
+      else if (this.runtime.isBusy(id)) this.postpone(id, this.runtime.untilFree(id));
+      else await this.writeUnlessStalled(id);
       // Yield to requests.
       await yielded();
     };
-    try {
-      await this.oneByOne.run('file', writeIfFree);
-    } catch (error) {
-      // An instance that has moved is described by its new member.
-      if (error instanceof Fault && error.kind === 'conflict') return;
-      this.hasFailed = true;
-      this.log.error({ err: error, instance: id }, 'could not write backup.yaml');
-    }
+    await this.oneByOne.run('file', writeIfFree).catch((error: unknown) => this.report(id, error));
+  }
+
+  private async writeUnlessStalled(id: number): Promise<void> {
+    this.postponed.delete(id);
+    const earlier = this.stalled.size === 0 ? undefined : this.stalled.get(this.poolOf(id));
+    if (earlier !== undefined) return this.postpone(id, earlier);
+    const writing = this.runtime.exclusive(id, 'describe', () => this.write(id)).then(() => true);
+    if (await within(STALLED_MS, writing)) return;
+    const pool = this.poolOf(id);
+    const ended = writing.catch((error: unknown) => this.report(id, error)).then(() => this.stalled.delete(pool));
+    this.stalled.set(pool, ended);
+  }
+
+  /** Empty for a deleted instance. */
+  private poolOf(id: number): string {
+    const record = this.store.readNow((view) => findInstanceById(view, id));
+    return record === undefined ? '' : this.specs.volumeOf(record).pool;
+  }
+
+  private report(id: number, error: unknown): void {
+    // An instance that has moved is described by its new member.
+    if (error instanceof Fault && error.kind === 'conflict') return;
+    this.hasFailed = true;
+    this.log.error({ err: error, instance: id }, 'could not write backup.yaml');
   }
 
   /** Copying or publishing an instance may take hours, so the other files are written first. */
-  private postpone(id: number): void {
-    const free = this.runtime.untilFree(id).then(() => {
+  private postpone(id: number, until: Promise<unknown>): void {
+    const free = until.then(() => {
       this.stale.add(id);
       this.work();
     });

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
@@ -9,6 +8,7 @@ import type { Store } from '@incus/db/store/store.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
+import { isPresent } from '@incus/drivers/host/if-present.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { runningSpec } from '../spec/running-spec.js';
@@ -73,20 +73,20 @@ export class SavedMemory {
   }
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
-  has(instance: InstanceRecord): boolean {
-    return instance.stateful && existsSync(fileOf(this.specs.known(instance)));
+  async has(instance: InstanceRecord): Promise<boolean> {
+    return instance.stateful && (await isPresent(fileOf(this.specs.known(instance))));
   }
 
   async start(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
-    if (!this.has(instance)) throw invalid('The saved state of the instance is missing: start it with --stateless');
+    if (!(await this.has(instance))) throw invalid('The saved state of the instance is missing: start it with --stateless');
     await this.note(instance, false);
     try {
       return await driver.startFromState(spec, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
-      if (existsSync(fileOf(spec))) await this.note(instance, true);
+      if (await isPresent(fileOf(spec))) await this.note(instance, true);
       throw error;
     }
   }
@@ -97,7 +97,7 @@ export class SavedMemory {
     const isKept = instance.stateful && !this.runtime.isRunning(instance.id);
     if (isKept || !canKeepState(driver)) return;
     const spec = this.specs.known(instance);
-    if (existsSync(fileOf(spec))) {
+    if (await isPresent(fileOf(spec))) {
       if (this.runtime.isFrozen(instance.id)) {
         await driver.unfreeze(spec);
         this.runtime.setFrozen(instance.id, false);

@@ -68,7 +68,7 @@ export class MaintenancePower {
 
   /** An instance with a saved state resumes from it. */
   async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
-    const stateful = this.memory.has(instance) && isTrue(instance.expandedConfig['migration.stateful']);
+    const stateful = (await this.memory.has(instance)) && isTrue(instance.expandedConfig['migration.stateful']);
     return this.power.apply(caller, instance, { ...PLAIN_START, stateful }, signal);
   }
 

@@ -76,7 +76,7 @@ export class InstanceMetadataService {
     await this.runtime.exclusive(id, 'update', async () => {
       const instance = await this.instances.record(caller, instanceName);
       const changed = change((await this.read(instance)) ?? NOTHING);
-      await ConfinedTree.use(this.volumePath(instance), (volume) =>
+      await ConfinedTree.use(await this.volumePath(instance), (volume) =>
         volume.putFile('metadata.yaml', imageMetadataYaml(tidy(changed)), NEW_FILE),
       );
       this.announce(caller, instance, 'instance-metadata-updated', ['metadata']);
@@ -105,8 +105,8 @@ export class InstanceMetadataService {
     const instance = await this.instances.record(caller, instanceName);
     checkName(name);
     await this.runtime.exclusive(instance.id, 'update', async () => {
-      await makeFolder(this.templatesPath(instance));
-      await ConfinedTree.use(this.templatesPath(instance), (folder) => folder.putFile(name, content, NEW_FILE));
+      await makeFolder(await this.templatesPath(instance));
+      await ConfinedTree.use(await this.templatesPath(instance), (folder) => folder.putFile(name, content, NEW_FILE));
     });
     this.announce(caller, instance, 'instance-metadata-template-created', ['metadata', 'templates'], { path: name });
   }
@@ -123,22 +123,27 @@ export class InstanceMetadataService {
   }
 
   private async read(instance: InstanceRecord): Promise<ShownMetadata | undefined> {
-    const content = await ConfinedTree.use(this.volumePath(instance), (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
+    const content = await ConfinedTree.use(await this.volumePath(instance), (volume) =>
+      volume.readFile('metadata.yaml', METADATA_BYTES_MAX),
+    );
     return content === undefined ? undefined : shown(await readDocument('writtenMetadata', content));
   }
 
   /** Undefined when the instance has no templates. */
   private async inTemplates<T>(instance: InstanceRecord, work: (folder: ConfinedTree) => Promise<T>): Promise<T | undefined> {
-    const path = this.templatesPath(instance);
+    const path = await this.templatesPath(instance);
     return (await isDirectory(path)) ? ConfinedTree.use(path, work) : undefined;
   }
 
-  private templatesPath(instance: InstanceRecord): string {
-    return join(this.volumePath(instance), 'templates');
+  private async templatesPath(instance: InstanceRecord): Promise<string> {
+    return join(await this.volumePath(instance), 'templates');
   }
 
-  private volumePath(instance: InstanceRecord): string {
-    return this.volumes.path(this.specs.volumeOf(instance));
+  /** Fails while the pool is silent. Each request would otherwise keep a thread waiting for it. */
+  private async volumePath(instance: InstanceRecord): Promise<string> {
+    const volume = this.specs.volumeOf(instance);
+    await this.volumes.reach(volume);
+    return this.volumes.path(volume);
   }
 
   private announce(

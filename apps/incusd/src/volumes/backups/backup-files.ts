@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { lstatSync } from 'node:fs';
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
@@ -90,8 +89,7 @@ export class BackupFiles {
 
   /** Removes all backups of one owner. Safe to repeat. */
   async removeAll(place: BackupPlace): Promise<void> {
-    if (lstatSync(this.folder(place), { throwIfNoEntry: false }) !== undefined)
-      await rm(this.folder(place), { recursive: true, force: true });
+    await rm(this.folder(place), { recursive: true, force: true });
   }
 
   /** Moves the backups of a renamed owner. Safe to repeat, in either direction, and without any backups. */

@@ -2,9 +2,10 @@
  * `config.json` of an OCI image in Incus' format: an OCI runtime configuration beside `rootfs`. Users can upload any such file, so only the
  * process is read from it. Its mounts, hooks, devices, capabilities and paths are ignored.
  */
-import { lstatSync } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid, messageOf } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/if-present.js';
 import { normalName, RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ConfinedTree } from '../archive/confined-tree.js';
@@ -48,7 +49,7 @@ const ID_MAX = 2 ** 32 - 2;
 
 /** @returns Undefined for the volume of a system container. @throws Fault `invalid` */
 export async function runtimeConfigOfVolume(volumePath: string): Promise<RuntimeConfig | undefined> {
-  if (lstatSync(join(volumePath, RUNTIME_CONFIG), { throwIfNoEntry: false }) === undefined) return undefined;
+  if ((await ifPresent(lstat(join(volumePath, RUNTIME_CONFIG)))) === undefined) return undefined;
   const file = await ConfinedTree.use(volumePath, (volume) => volume.readFile(RUNTIME_CONFIG, BYTES_MAX));
   return file === undefined ? undefined : parseRuntimeConfig(file.toString('utf8'));
 }

@@ -10,7 +10,7 @@ import { adjustHostSide, placingLines, runHostCommands } from '../nics/host-inte
 import type { NicHostSide } from '../nics/nic-host-side.js';
 import type { MadeSources } from './made-sources.js';
 import { innerLines } from '../nics/routed-addresses.js';
-import { mountTarget } from './mount-target.js';
+import { mountTargetAsync } from './mount-target.js';
 import type { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { ignoreRouters } from '../../host/forwarding.js';
@@ -93,14 +93,14 @@ export class LiveDevices {
       'mount',
       ...this.task(),
       mount.source,
-      this.target(mount),
+      await this.target(mount),
       liveMountOptions(mount).join(','),
     ]);
   }
 
   private async unmount(mount: MountSpec): Promise<void> {
     if (mount.shadowed !== true) {
-      const target = this.target(mount);
+      const target = await this.target(mount);
       // Only device files in /dev go away with their device: everything else may have been there before it.
       const placeholder = mount.made?.kind === 'node' && target.startsWith('/dev/') ? ['placeholder'] : [];
       await this.sidecar(`Failed to remove mount of device "${mount.device}"`, ['unmount', ...this.task(), target, ...placeholder]);
@@ -109,8 +109,8 @@ export class LiveDevices {
   }
 
   /** The container may change a link concurrently. The mount is made with the container's own rights, so it gains nothing by that. */
-  private target(mount: MountSpec): string {
-    return mountTarget(`/proc/${this.init.pid}/root`, mount);
+  private target(mount: MountSpec): Promise<string> {
+    return mountTargetAsync(`/proc/${this.init.pid}/root`, mount);
   }
 
   /** The inner end is created inside at once, so its name and address never show on the host. */

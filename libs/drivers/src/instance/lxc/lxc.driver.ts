@@ -52,7 +52,7 @@ import { attachConsole } from './lxc-console.js';
 import { ALLOWED_DEVICES, nodeRules } from './lxc-config.js';
 import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
-import { mountsAtStart } from './mount-target.js';
+import { mountsAtStartAsync } from './mount-target.js';
 import { withReachableSources } from './reachable-sources.js';
 import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
@@ -175,7 +175,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
       const staged = { ...spec, mounts };
       const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
-      const resolved = { ...prepared, mounts: mountsAtStart(spec.rootfsPath, prepared.mounts) };
+      const resolved = { ...prepared, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
       await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
         startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
       );

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { MountSpec } from '../spec/mount.js';
-import { mountsAtStart, mountTarget } from './mount-target.js';
+import { mountsAtStart, mountsAtStartAsync, mountTarget, mountTargetAsync } from './mount-target.js';
 
 describe('targets of mounts', () => {
   let root = '';
@@ -33,7 +33,10 @@ describe('targets of mounts', () => {
     ['/up/opt', '/opt'],
     ['/lib/far/passwd', '/etc/passwd'],
     ['/gone', '/no/where'],
-  ])('%s is %s', (target, expected) => expect(of(target)).toBe(expected));
+  ])('%s is %s', async (target, expected) => {
+    expect(of(target)).toBe(expected);
+    expect(await mountTargetAsync(root, { device: 'd', target })).toBe(expected);
+  });
 
   test('the root directory and link loops are refused', () => {
     expect(() => of('/up')).toThrow('Path "/up" of device "d" leads to the root of the instance');
@@ -45,8 +48,9 @@ describe('targets of mounts', () => {
     expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
   });
 
-  test('a link in an earlier mount is followed inside the instance', () => {
+  test('a link in an earlier mount is followed inside the instance', async () => {
     const mounts = ['/data', '/data/run/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
     expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/data', '/run/x']);
+    expect(await mountsAtStartAsync(root, mounts)).toEqual(mountsAtStart(root, mounts));
   });
 });

@@ -1,10 +1,10 @@
-import { closeSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { Fault } from '@incus/base/fault.js';
+import { closeDescriptor } from '../../host/descriptors.js';
 import type { ChangeRecords } from '../../disk/changes/change-records.js';
 import { ifPresent } from '../../host/if-present.js';
 import { connectToSocket } from '../../host/unix-connection.js';
@@ -46,7 +46,7 @@ import { isExported } from './nbd/snapshot-server.js';
 import { nvramFile } from './firmware/nvram/nvram-file.js';
 import { SOCKETS } from './command-line/qemu-config.js';
 import { RunningVm } from './process/running-vm.js';
-import { openState, writeThen } from './migration/saved-state.js';
+import { openStateAsync, writeThen } from './migration/saved-state.js';
 import { takeScreenshot } from './process/screenshot.js';
 import { connectToVnc } from './process/vnc-connection.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
@@ -121,11 +121,11 @@ export class QemuDriver
   }
 
   async startFromState(spec: VmSpec, path: string, signal: AbortSignal): Promise<InstanceHandle> {
-    const saved = openState(path);
+    const saved = await openStateAsync(path);
     try {
       return await launch(this.runtime, spec, signal, saved);
     } finally {
-      closeSync(saved.descriptor);
+      await closeDescriptor(saved.descriptor);
     }
   }
 

@@ -66,7 +66,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
   /** The future volume of each staged tree, if known. */
-  private readonly planned = new Map<string, VolumeSpec>();
+  protected readonly planned = new Map<string, VolumeSpec>();
 
   constructor(
     protected readonly pool: PoolSpec,

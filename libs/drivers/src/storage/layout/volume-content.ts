@@ -1,11 +1,10 @@
-import { cp, lstat, readdir } from 'node:fs/promises';
+import { chmod, cp, lstat, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import { DISK_FILE, diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES, type VolumeDisk } from '../../disk/disk-file.js';
 import type { Fill, VolumeSpec } from '../contract/specs.js';
 import { sizeOf } from '../config/volume-config.js';
-import { makeFolder } from './volume-layout.js';
 
 /**
  * What instance volumes hold beside metadata and templates: `rootfs` with the files of a container, or the disk of a VM.
@@ -18,7 +17,8 @@ const STATE_BYTES = 500 * 1024 ** 2;
 export const makeEmptyContent =
   (volume: VolumeSpec): Fill =>
   async (directory, disk) => {
-    if (volume.type === 'container') makeFolder(join(directory, 'rootfs'), 0o755);
+    const rootfs = join(directory, 'rootfs');
+    if (volume.type === 'container' && (await mkdir(rootfs, { recursive: true })) !== undefined) await chmod(rootfs, 0o755);
     if (isDisk(volume)) await disk.fit(diskBytesOf(volume.config));
   };
 

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, chownSync, lstatSync, mkdirSync } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
+import { chmod, chown, readdir, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
@@ -132,15 +132,20 @@ export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
 
 /** Restricts a new instance volume to root and the instance. A custom volume gets its `initial.*` owner and mode. */
 export function closeVolume(path: string, volume: VolumeSpec): void {
-  if (volume.type !== 'custom') {
-    chownSync(path, 0, 0);
-    chmodSync(path, volume.type === 'bucket' ? 0o711 : 0o100);
-    return;
-  }
-  const { uid, gid, mode } = initialOwner(volume);
+  const { uid, gid, mode } = ownerOfNew(volume);
   chownSync(path, uid, gid);
   chmodSync(path, mode);
 }
+
+/** As {@link closeVolume}, for a volume that may wait for the network. */
+export async function closeVolumeAsync(path: string, volume: VolumeSpec): Promise<void> {
+  const { uid, gid, mode } = ownerOfNew(volume);
+  await chown(path, uid, gid);
+  await chmod(path, mode);
+}
+
+const ownerOfNew = (volume: VolumeSpec): ReturnType<typeof initialOwner> =>
+  volume.type === 'custom' ? initialOwner(volume) : { uid: 0, gid: 0, mode: volume.type === 'bucket' ? 0o711 : 0o100 };
 
 /** Owner and mode of the directory of a new custom volume. */
 export function initialOwner({ config }: VolumeSpec): { readonly uid: number; readonly gid: number; readonly mode: number } {
@@ -157,6 +162,13 @@ export function giveToInstance(path: string, ownerUid: number): void {
   const before = lstatSync(path);
   if (before.uid !== ownerUid || before.gid !== 0) chownSync(path, ownerUid, 0);
   if ((before.mode & 0o7777) !== 0o100) chmodSync(path, 0o100);
+}
+
+/** As {@link giveToInstance}, for a volume that may wait for the network. */
+export async function giveToInstanceAsync(path: string, ownerUid: number): Promise<void> {
+  const before = await stat(path);
+  if (before.uid !== ownerUid || before.gid !== 0) await chown(path, ownerUid, 0);
+  if ((before.mode & 0o7777) !== 0o100) await chmod(path, 0o100);
 }
 
 /** Whether the path is a directory. @throws Fault for any error except a missing path */

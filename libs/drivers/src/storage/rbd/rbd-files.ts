@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises';
+import { chmod, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -6,7 +6,6 @@ import { bytesOf, numberOf } from '../../host/block-device.js';
 import type { MountEntry } from '../../host/mount.js';
 import { SharedLock } from '../../host/shared-lock.js';
 import {
-  clearRoot,
   copyImage,
   createOptionsOf,
   deviceBytesOf,
@@ -50,9 +49,8 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
     const device = await this.allocate(path, this.bytesFor(parseByteSize(volume?.config['size'] ?? ''), volume));
     await format(device, fileSystemOf(this.pool, volume), true, createOptionsOf(this.pool, volume));
     await this.attach(device, path, volume);
-    // Reads the root directory, so that the synchronous calls below do not wait for Ceph.
     await rm(join(path, 'lost+found'), { recursive: true, force: true });
-    clearRoot(path);
+    await chmod(path, 0o700);
   }
 
   makeApart(path: string, volume?: VolumeSpec): Promise<void> {

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { sharedRead } from '@incus/base/shared-read.js';
-import { emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
+import type { VolumeDisk } from '../../disk/disk-file.js';
+import { diskAt, emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
 import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
@@ -128,6 +129,11 @@ export class RbdTrees extends TreesWithDisks {
       else if (existsSync(place)) rmdirSync(place);
     }
     return existsSync(path);
+  }
+
+  /** Always an RBD image. Looking for a file in the volume would block the daemon while Ceph is silent. */
+  override disk(path: string): VolumeDisk {
+    return diskAt(this.rbdDisks, this.placeOf(path), this.planned.get(path));
   }
 
   override async activate(path: string): Promise<void> {

@@ -6,7 +6,15 @@ import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/s
 import { isReplicaName } from '../layout/replica-names.js';
 import { sizeOf } from '../config/volume-config.js';
 import { isDisk } from '../layout/volume-content.js';
-import { closeVolume, freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
+import {
+  closeVolumeAsync,
+  freeVolumePath,
+  listVolumes,
+  snapshotPath,
+  snapshotsPath,
+  sourcePath,
+  volumePath,
+} from '../layout/volume-layout.js';
 import { type OnProblem, reporting, runOk } from '../programs/programs.js';
 import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
@@ -42,7 +50,7 @@ export class TreeReplicas implements Replicas {
     return this.staged(pool, tree, async (trees, staged) => {
       if (base !== undefined) return this.clone(trees, pool, base, staged, signal);
       await trees.make(staged, tree);
-      closeVolume(staged, tree);
+      await closeVolumeAsync(staged, tree);
       if (diskBytes !== undefined) await trees.disk(staged).fit(diskBytes);
     });
   }

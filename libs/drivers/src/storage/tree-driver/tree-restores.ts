@@ -3,7 +3,7 @@ import { Fault, notFound } from '@incus/base/fault.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
-import { closeVolume, FOLDERS, FORMER, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
+import { closeVolumeAsync, FOLDERS, FORMER, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
 import type { OpenPools } from './open-pools.js';
@@ -46,7 +46,7 @@ export class TreeRestores {
     await checkChange(open.trees, pool, volume, { action: 'replace' });
     const fill: Fill = async (staged, disk) => {
       await limitInAdvance(open, staged, volume);
-      closeVolume(staged, volume);
+      await closeVolumeAsync(staged, volume);
       await makeEmptyContent(volume)(staged, disk);
     };
     await this.staging.copy(pool, fill, signal, (staged) => this.exchange(pool, volume, staged), volume);

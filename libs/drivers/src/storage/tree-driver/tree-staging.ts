@@ -1,6 +1,6 @@
 import { isOutOfSpace } from '../block/file-systems.js';
 import type { CopySource, Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { closeVolume, freeVolumePath, volumePath } from '../layout/volume-layout.js';
+import { closeVolumeAsync, freeVolumePath, volumePath } from '../layout/volume-layout.js';
 import type { OpenPool, OpenPools } from './open-pools.js';
 
 /** Gives a complete tree its final path. */
@@ -26,7 +26,7 @@ export class TreeStaging {
       await build(open, staged);
       signal.throwIfAborted();
       // A custom volume keeps the owner and mode that came with its content.
-      if (volume.type !== 'custom') closeVolume(staged, volume);
+      if (volume.type !== 'custom') await closeVolumeAsync(staged, volume);
       if (!isAtomic) await open.trees.move(staged, target, volume);
     } catch (error) {
       await open.trees.discard(staged);

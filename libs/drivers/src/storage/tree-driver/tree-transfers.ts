@@ -8,7 +8,7 @@ import type { Transfers } from '../contract/transfers.js';
 import { requireNoChildren, type Volumes } from '../contract/volumes.js';
 import { fitArrival } from '../layout/volume-content.js';
 import {
-  closeVolume,
+  closeVolumeAsync,
   freeVolumePath,
   isDirectory,
   presentVolume,
@@ -83,7 +83,7 @@ export class TreeTransfers implements Transfers {
       else await trees.make(staged, volume);
       await limitInAdvance(open, staged, volume);
       // Owner and mode come with files, not with a disk.
-      if (order.type.method === 'disk' && !order.refresh) closeVolume(staged, volume);
+      if (order.type.method === 'disk' && !order.refresh) await closeVolumeAsync(staged, volume);
       for (const [index, snapshot] of order.snapshots.entries()) {
         await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
         const path = join(built, String(index));
@@ -108,7 +108,7 @@ export class TreeTransfers implements Transfers {
   ): Promise<void> {
     const { trees, staged, arrived, refresh } = made;
     await Undo.run(async (undo) => {
-      if (volume.type !== 'custom') closeVolume(staged, volume);
+      if (volume.type !== 'custom') await closeVolumeAsync(staged, volume);
       if (refresh) {
         await this.parts.restores.swap(pool, volume, staged);
         undo.add('restore the previous content', () => this.parts.restores.undo(pool, volume));

@@ -23,9 +23,10 @@ import { checkLayout } from '../layout/layout-check.js';
 import { isReplicaName } from '../layout/replica-names.js';
 import { copyBesideDisk, fitArrival, fitContent, makeEmptyContent } from '../layout/volume-content.js';
 import {
-  closeVolume,
+  closeVolumeAsync,
   freeVolumePath,
   giveToInstance,
+  giveToInstanceAsync,
   isDirectory,
   listVolumes,
   snapshotPath,
@@ -88,7 +89,7 @@ export class TreeVolumes implements Volumes {
       await trees.make(staged, volume);
       await limitInAdvance(open, staged, volume);
       // Before the content, which may bring its own owner and mode.
-      if (volume.type === 'custom') closeVolume(staged, volume);
+      if (volume.type === 'custom') await closeVolumeAsync(staged, volume);
       if (fill === undefined) await makeEmptyContent(volume)(staged, trees.disk(staged));
       else await this.parts.check.fill(pool, volume, staged, trees.disk(staged), fill);
       await fitArrival(staged, volume, trees.disk(staged));
@@ -121,7 +122,8 @@ export class TreeVolumes implements Volumes {
   async prepare(pool: PoolSpec, volume: VolumeRef, ownerUid: number): Promise<void> {
     await this.activate(pool, volume);
     await checkLayout(volumePath(pool, volume), volume);
-    giveToInstance(volumePath(pool, volume), ownerUid);
+    if (this.parts.definition.remote) await giveToInstanceAsync(volumePath(pool, volume), ownerUid);
+    else giveToInstance(volumePath(pool, volume), ownerUid);
   }
 
   async admit(pool: PoolSpec, volume: VolumeRef): Promise<void> {

@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto';
-import { closeSync, constants, openSync } from 'node:fs';
+import { constants } from 'node:fs';
 import { readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
+import { closeDescriptor, openDescriptor } from '../../../host/descriptors.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { LiveOrder, LocalCopyOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -141,7 +142,7 @@ async function addOtherNode(
   const isDirect = disk.spec.cache === 'none' && disk.canBypassCache;
   const size = await bytesOfNode(monitor, device);
   const isLarger = (await bytesOfDisk(disk.path)) > size;
-  const file = openSync(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
+  const file = await openDescriptor(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
   try {
     const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: target });
     const { 'node-name': _, ...whole } = diskNode({ ...disk, path: `/dev/fdset/${set}` });
@@ -149,7 +150,7 @@ async function addOtherNode(
     const options = isLarger ? { driver: 'raw', size, file: whole, cache: whole['cache'], discard: 'unmap' } : whole;
     await monitor.run('blockdev-add', { ...options, 'node-name': target });
   } finally {
-    closeSync(file);
+    await closeDescriptor(file);
   }
   return { device, target };
 }

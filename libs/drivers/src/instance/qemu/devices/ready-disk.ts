@@ -1,5 +1,5 @@
-import { closeSync, constants, openSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { constants } from 'node:fs';
+import { open, stat } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import type { DiskSpec } from '../../spec/disk.js';
@@ -25,13 +25,13 @@ export async function readyDisk(spec: DiskSpec, made?: string): Promise<ReadyDis
       `Failed to start device "${spec.device}": ${cause.code === 'ENOENT' ? 'its source is missing' : cause.message}`,
     );
   });
-  return { spec, path, isBlockDevice: found.isBlockDevice(), canBypassCache: canBypassCache(path) };
+  return { spec, path, isBlockDevice: found.isBlockDevice(), canBypassCache: await canBypassCache(path) };
 }
 
 /** Some file systems, such as tmpfs, refuse `O_DIRECT`. */
-function canBypassCache(path: string): boolean {
+async function canBypassCache(path: string): Promise<boolean> {
   try {
-    closeSync(openSync(path, constants.O_RDONLY | constants.O_DIRECT));
+    await (await open(path, constants.O_RDONLY | constants.O_DIRECT)).close();
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EINVAL') return false;

@@ -1,9 +1,8 @@
-import { existsSync } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifInstalled } from '../../../host/if-present.js';
+import { ifInstalled, isPresent } from '../../../host/if-present.js';
 import { libc } from '../../../host/libc.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
 import { NOBODY, run } from '../../../host/process.js';
@@ -30,7 +29,7 @@ export async function keepArrivedTpm({ tpms, volumePath }: Pick<VmSpec, 'tpms' |
   for (const device of tpms) {
     const folder = folderOf(volumePath, device);
     // Nothing has arrived at the source of a move that failed.
-    if (!existsSync(arriving(folder))) continue;
+    if (!(await isPresent(arriving(folder)))) continue;
     await rm(folder, { recursive: true, force: true });
     await rename(arriving(folder), folder);
   }

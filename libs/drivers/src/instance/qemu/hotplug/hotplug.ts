@@ -2,6 +2,7 @@ import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
+import { closeDescriptor, openDescriptor } from '../../../host/descriptors.js';
 import { descriptorOf } from '../../../host/peer-credentials.js';
 import type { DeviceChanges } from '../../spec/device-changes.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
@@ -54,7 +55,10 @@ export class Hotplug {
     const { spec, path, canBypassCache } = disk;
     const address = needsPort(spec) ? await this.freePort(spec.device) : undefined;
     const isDirect = spec.cache === 'none' && canBypassCache;
-    const file = openSync(path, (isReadonly(spec) ? constants.O_RDONLY : constants.O_RDWR) | (isDirect ? constants.O_DIRECT : 0));
+    const file = await openDescriptor(
+      path,
+      (isReadonly(spec) ? constants.O_RDONLY : constants.O_RDWR) | (isDirect ? constants.O_DIRECT : 0),
+    );
     const set = await this.give(file, nodeName(spec.device));
     try {
       await this.monitor.run('blockdev-add', diskNode({ ...disk, path: `/dev/fdset/${set}` }));
@@ -273,7 +277,7 @@ export class Hotplug {
     try {
       return (await this.monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: name }))['fdset-id'];
     } finally {
-      closeSync(file);
+      await closeDescriptor(file);
     }
   }
 

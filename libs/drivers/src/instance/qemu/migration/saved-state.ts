@@ -1,7 +1,8 @@
-import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { closeDescriptor, openDescriptor, readDescriptor, writeDescriptor } from '../../../host/descriptors.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
@@ -56,13 +57,13 @@ export async function writeThen(
   { path, signal, next }: { readonly path: string; readonly signal: AbortSignal; readonly next: () => Promise<void> },
 ): Promise<void> {
   await monitor.run('stop');
-  const descriptor = openSync(path, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW, 0o600);
+  const descriptor = await openDescriptor(path, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW, 0o600);
   try {
     try {
-      writeSync(descriptor, await headerOf(monitor, { settings: settingsOf(spec) }));
+      await writeDescriptor(descriptor, await headerOf(monitor, { settings: settingsOf(spec) }));
       await sendMemory(monitor, descriptor, signal);
     } finally {
-      closeSync(descriptor);
+      await closeDescriptor(descriptor);
     }
     await flushFile(path);
     await next();
@@ -72,20 +73,39 @@ export async function writeThen(
   }
 }
 
+/** An imported volume may hold a link or a pipe in place of the file. */
+const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+
 /** The caller closes it. @throws Fault `invalid` for a file that is not in our format */
+export async function openStateAsync(path: string): Promise<StateFile> {
+  const descriptor = await openDescriptor(path, READ_FLAGS);
+  try {
+    const { buffer, bytesRead } = await readDescriptor(descriptor, Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, null);
+    return stateFile(path, descriptor, buffer.toString('utf8', 0, bytesRead));
+  } catch (error) {
+    await closeDescriptor(descriptor);
+    throw error;
+  }
+}
+
+/**
+ * @public
+ * @deprecated It blocks while the volume's pool is silent. Use {@link openStateAsync}.
+ */
 export function openState(path: string): StateFile {
-  // An imported volume may hold a link or a pipe here.
-  const descriptor = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  const descriptor = openSync(path, READ_FLAGS);
   try {
     const header = Buffer.alloc(HEADER_BYTES);
-    const size = readSync(descriptor, header, 0, HEADER_BYTES, null);
-    const text = header.toString('utf8', 0, size);
-    const settings = StartSettingsSchema.safeParse(parsed(text).settings).data ?? {};
-    return { layout: layoutIn(text), descriptor, isArriving: false, path, settings };
+    return stateFile(path, descriptor, header.toString('utf8', 0, readSync(descriptor, header)));
   } catch (error) {
     closeSync(descriptor);
     throw error;
   }
+}
+
+function stateFile(path: string, descriptor: number, header: string): StateFile {
+  const settings = StartSettingsSchema.safeParse(parsed(header).settings).data ?? {};
+  return { layout: layoutIn(header), descriptor, isArriving: false, path, settings };
 }
 
 export function layoutIn(header: string): VmLayout {
