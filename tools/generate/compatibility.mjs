@@ -84,7 +84,7 @@ ${readFileSync(join(import.meta.dirname, 'data/compatibility-notes.md'), 'utf8')
 ${table(
   ['Pools', 'Linux', 'Tools'],
   Object.entries(testedPools)
-    .filter(([kind]) => kind !== 'cephfs')
+    .filter(([kind]) => !kind.startsWith('ceph'))
     .map(([kind, { kernel, zfs, lvm }]) => [`\`${kind}\``, kernel, kind === 'zfs' ? `ZFS ${zfs}` : `LVM ${lvm}`]),
 )}
 
