@@ -2,10 +2,10 @@ import { chmod, mkdtemp, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../volumes/daemon-folders.js';
-import { KeyedTurns } from '../volumes/keyed-turns.js';
 import { isPresent } from '@incus/drivers/host/if-present.js';
 
 /** Files of one image on their way in: where they lie now. */

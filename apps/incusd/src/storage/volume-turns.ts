@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
-import { KeyedTurns } from '../volumes/keyed-turns.js';
 import { type DiskReader, NbdLock } from '../volumes/nbd-lock.js';
 import { VolumeRecovery } from './volume-recovery.js';
 import { nested } from '../volumes/nested.js';

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Undo } from '@incus/base/undo.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { NotedIntent } from '@incus/db/local/local-store.js';
 import { type BucketName, type BucketRecord, findBucket } from '@incus/db/repositories/storage-buckets.repository.js';
@@ -9,7 +10,6 @@ import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { BackupFiles } from '../../volumes/backups/backup-files.js';
 import { IntentLog } from '../../volumes/intent-log.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { bucketPlace, bucketRef } from './bucket-names.js';
 import type { BucketContent, BucketSpec, BucketStorage, Commit, KeyChange } from './bucket-storage.js';
 import { LocalBuckets } from './local-buckets.js';

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
 import { hasObjects } from './key-walk.js';

@@ -1,8 +1,8 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, realpath } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
 

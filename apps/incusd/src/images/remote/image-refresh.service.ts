@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf, notFound } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import {
   deleteImage,
@@ -22,7 +23,6 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { type Actor, announce } from '../image-events.js';
 import { ImageRemoval } from '../image-removal.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { ImageDownloads } from './image-downloads.service.js';
 
 const HOUR_MS = 3600 * 1000;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as yielded } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import {
   instanceOfDevice,
@@ -17,7 +18,6 @@ import { isMissing } from '@incus/drivers/host/if-present.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { within } from '../../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';

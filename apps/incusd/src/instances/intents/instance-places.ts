@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Undo } from '@incus/base/undo.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { IntentLog } from '../../volumes/intent-log.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
 import { MoveSettlement } from './move-settlement.js';
 import { SnapshotRecovery } from './snapshot-recovery.js';

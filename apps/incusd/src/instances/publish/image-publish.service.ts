@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
@@ -30,7 +31,6 @@ import { StoreOf } from '../../store.port.js';
 import { ImageFileStore } from '../../images/image-files.js';
 import { ImageIntake } from '../../images/image-intake.js';
 import { timeOfSeconds } from '../../images/image-render.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 
 /** Progress is announced at most this often, in milliseconds. */
 const PROGRESS_INTERVAL_MS = 1_000;

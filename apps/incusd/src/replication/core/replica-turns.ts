@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { callOffCommits, findReplicaById, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 
 /**
  * Serializes the work on the trees of each row of this member. A turn begins with the row as it finally is: a commit that may still be

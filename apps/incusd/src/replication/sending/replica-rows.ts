@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { changeReplica, insertReplica, NO_COPY, type ReplicaRecord, setReplicaOrigin } from '@incus/db/repositories/replicas.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -10,7 +11,6 @@ import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { DiskMoments } from '../../volumes/disk-moments.port.js';
-import { KeyedTurns } from '../../volumes/keyed-turns.js';
 import { planOn } from '../core/own-plan.js';
 import { readerFor } from './guest-moments.js';
 

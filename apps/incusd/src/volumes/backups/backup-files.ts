@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { Settings } from '../../config/settings.js';
 import { DaemonFolders } from '../daemon-folders.js';
-import { KeyedTurns } from '../keyed-turns.js';
 import type { OwnerKey } from '../owner-key.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { SharedLock } from '../../host/shared-lock.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
@@ -27,7 +27,7 @@ export interface HeldPart extends Part {
 export class RbdVolumes {
   /** Paths of volumes whose directories are complete. */
   private readonly here = new Set<string>();
-  private readonly turns = new Map<string, { readonly lock: SharedLock; users: number }>();
+  private readonly turns = new KeyedTurns();
 
   constructor(
     private readonly pool: PoolSpec,
@@ -45,16 +45,8 @@ export class RbdVolumes {
   }
 
   /** Taking and leaving one volume never overlap. */
-  async inTurn<T>(volume: VolumeRef, work: () => Promise<T>): Promise<T> {
-    const key = volumePath(this.pool, volume);
-    const turn = this.turns.get(key) ?? { lock: new SharedLock(), users: 0 };
-    this.turns.set(key, turn);
-    turn.users++;
-    try {
-      return await turn.lock.exclusive(work);
-    } finally {
-      if (--turn.users === 0) this.turns.delete(key);
-    }
+  inTurn<T>(volume: VolumeRef, work: () => Promise<T>): Promise<T> {
+    return this.turns.run(volumePath(this.pool, volume), work);
   }
 
   /** For a volume that was created or renamed here. */
