@@ -41,6 +41,7 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
     if (INSTANCE_TYPES[volume.type].volumeContent === 'filesystem') return 0;
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
+    if (snapshot === undefined) await driver.volumes.activate(spec, ref);
     return diskBytesIn(
       snapshot === undefined ? driver.volumes.path(spec, ref) : await driver.snapshots.activate(spec, { ...ref, snapshot }),
     );

@@ -83,6 +83,7 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
   private async packNow(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
     const pool = this.mounts.usable(volume.pool);
     if (volume.contentType === 'iso') {
+      await pool.driver.volumes.activate(pool.spec, refOf(volume));
       // The file as it was imported, without what fills its last block.
       const disk = await requireDisk(pool.driver.volumes.path(pool.spec, refOf(volume)));
       const content = createReadStream(disk, { end: Number(volume.config['size']) - 1 });

@@ -129,8 +129,11 @@ export class VolumeSourceService {
   }
 }
 
-const pathOf = async ({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> =>
-  'snapshot' in from ? driver.snapshots.activate(spec, from) : driver.volumes.path(spec, from);
+async function pathOf({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> {
+  if ('snapshot' in from) return driver.snapshots.activate(spec, from);
+  await driver.volumes.activate(spec, from);
+  return driver.volumes.path(spec, from);
+}
 
 /** Incus sends times in nanoseconds for volumes, and in seconds for instances. */
 const NANOSECONDS = 1_000_000;
