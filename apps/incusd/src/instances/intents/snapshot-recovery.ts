@@ -78,11 +78,15 @@ export class SnapshotRecovery {
       if (isOfInstance(noted) && noted.project === project && noted.name === name && isSettled(noted)) await this.settle(noted);
   }
 
-  /** Brings back the files that belong to the row, if a rollback has failed to. Must be called inside the instance's turn. */
+  /**
+   * Brings back the files that belong to the row, if a rollback has failed to. Must be called inside the instance's turn. In a shared pool it
+   * also removes the former files of a committed restore: the next member would bring them back, and so discard all later writes.
+   */
   async undoFailedRestore({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
     const isOwn = (noted: NotedIntent): boolean => isOfInstance(noted) && noted.project === project && noted.name === name;
     for (const noted of this.local.volumeIntents())
-      if (noted.kind === 'restore' && isOwn(noted) && !isCommitted(noted, this.instanceOf(noted))) await this.settle(noted);
+      if (noted.kind === 'restore' && isOwn(noted) && (!isCommitted(noted, this.instanceOf(noted)) || this.volumes.isShared(noted)))
+        await this.settle(noted);
   }
 
   /** Resumes a guest that was frozen for a copy. */
