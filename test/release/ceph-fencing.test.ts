@@ -33,6 +33,7 @@ const lines = (name: string): string[] =>
 /** The runs of the writer, in the order in which they took turns. */
 const turnsIn = (records: readonly string[]): string[] =>
   records.map((line) => line.split(' ')[1] ?? '').filter((run, index, all) => run !== all[index - 1]);
+const hasLease = (): boolean => incus('admin sql global', 'SELECT name FROM nodes JOIN nodes_leases ON node_id = nodes.id').includes('m2');
 const signal = (name: string, pids: readonly number[]): void => void spawnSync('kill', [`-${name}`, ...pids.map(String)]);
 
 /** Those in the network namespace of a process. */
@@ -114,8 +115,7 @@ test.each(Object.entries(FAULTS).map(([name, fault], index) => [name, fault, `c$
     push('/etc/inittab', '::once:/root/writer\n');
     incus(`start ${instance}`);
     await until(() => lines(instance).length > 2, 20_000, 'the first records');
-    const leases = (): string => incus('admin sql global', 'SELECT name FROM nodes JOIN nodes_leases ON node_id = nodes.id');
-    await until(() => leases().includes('m2'), 20_000, 'the lease of the member');
+    await until(hasLease, 20_000, 'the lease of the member');
     const { pid } = JSON.parse(incus(`query /1.0/instances/${instance}/state`)) as { readonly pid: number };
     const victim = { ...member, instance, guest: processesWith(pid), host: processesWith(member.daemon.pid) };
     const { addresses } = member.clients;
@@ -142,3 +142,24 @@ test.each(Object.entries(FAULTS).map(([name, fault], index) => [name, fault, `c$
     if (incus('cluster show m2').includes('status: Evacuated')) incus('cluster restore m2 --force');
   },
 );
+
+test('an instance does not start elsewhere until Ceph accepts the entry for its blocklist', async () => {
+  const allow = (monitors: string): Promise<string> =>
+    cluster.ceph.run('ceph', 'auth', 'caps', 'client.admin', 'mon', monitors, 'osd', 'allow *', 'mgr', 'allow *');
+  const state = (): string => incus('list unfenced --format csv --columns sL');
+  const { daemon, clients } = cluster.member(2);
+  incus('launch busybox unfenced --target m2');
+  await until(hasLease, 20_000, 'the lease of the member');
+  const { addresses } = clients;
+  await allow('allow r, allow command "auth caps"');
+  signal('STOP', processesWith(daemon.pid));
+
+  await until(() => /m[01]$/.test(state()), 60_000, 'the instance to change members', 500);
+  const start = (): string => cluster.member(0).daemon.incus(['start', 'unfenced']).stderr;
+  await until(() => start().includes('Failed to blocklist its former client'), 60_000, 'the start to be refused', 500);
+  expect([state(), await cluster.ceph.blocklist()]).toEqual([expect.stringMatching(/^STOPPED/), []]);
+
+  await allow('allow *');
+  await until(() => state().startsWith('RUNNING'), 90_000, 'healing to try again', 500);
+  expect(await cluster.ceph.blocklist()).toEqual(addresses);
+});

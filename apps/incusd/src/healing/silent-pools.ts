@@ -24,6 +24,8 @@ import { healingThresholdMs } from './terms.js';
 const ROUND_MS = 3_000;
 /** A pool that has missed two probes is reported as silent without a further one. */
 const KNOWN_SILENT_MS = 2 * ROUND_MS;
+/** A member that reports silence is fenced, and loses its unwritten data. One slow probe on a busy host must not cause that. */
+const PROBES_MAX = 3;
 
 /**
  * Healing for a member that its cluster hears, and its storage does not. After `cluster.healing_threshold` it gives its running
@@ -66,7 +68,8 @@ export class SilentPools {
   }
 
   async answers(pool: string): Promise<boolean> {
-    return this.silentMs(pool) < KNOWN_SILENT_MS && this.probe(pool);
+    for (let tried = 0; tried < PROBES_MAX && this.silentMs(pool) < KNOWN_SILENT_MS; tried++) if (await this.probe(pool)) return true;
+    return false;
   }
 
   private async probe(pool: string): Promise<boolean> {
