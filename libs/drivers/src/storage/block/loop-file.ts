@@ -1,4 +1,4 @@
-import { existsSync, statfsSync, statSync } from 'node:fs';
+import { constants, existsSync, statfsSync, statSync } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -70,9 +70,11 @@ export async function requireBlankLoopFile(pool: PoolSpec, reason = ''): Promise
   throw conflict(`File "${loopFile(pool)}" already exists and holds data${cause}. Move it away, or choose a different pool name`);
 }
 
-/** Erases the start of a disk, so that nothing takes it for a part of something else. */
+/** Erases the start of a disk, so that nothing takes it for a part of something else. @throws Fault `conflict` while the kernel uses it */
 export async function wipeDisk(device: string): Promise<void> {
-  const handle = await open(device, 'r+');
+  const handle = await open(device, constants.O_RDWR | constants.O_EXCL).catch((cause: unknown) => {
+    throw (cause as NodeJS.ErrnoException).code === 'EBUSY' ? conflict(`Disk "${device}" is in use, and was not erased`) : cause;
+  });
   try {
     await handle.write(Buffer.alloc(WIPED_BYTES), 0, WIPED_BYTES, 0);
     await handle.sync();
