@@ -55,7 +55,7 @@ const orders = {
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',
   'libs/drivers/src/network': 'links addresses config firewall bridge parent ovn fake',
   'libs/drivers/src/storage':
-    'transport contract config programs layout trees block tree-driver dir btrfs zfs lvm ceph cephfs cephobject rbd fake',
+    'transport contract config programs layout trees block tree-driver dir btrfs zfs lvm lvmcluster ceph cephfs cephobject rbd fake',
   'libs/scheduler/src': 'starlark',
 };
 /** @param {[directory: string, order: string]} entry */

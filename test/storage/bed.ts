@@ -11,11 +11,13 @@ import { btrfsDriver } from '@incus/drivers/storage/btrfs/btrfs.driver.js';
 import { cephfsDriver } from '@incus/drivers/storage/cephfs/cephfs.driver.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { lvmDriver } from '@incus/drivers/storage/lvm/lvm.driver.js';
+import { lvmClusterDriver } from '@incus/drivers/storage/lvmcluster/lvmcluster.driver.js';
 import { cephDriver } from '@incus/drivers/storage/rbd/rbd.driver.js';
 import { zfsDriver } from '@incus/drivers/storage/zfs/zfs.driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
 import { isKilled } from './mortal-spawn.js';
+import { removeSharedGroup, withSharedDisk } from './shared-disk.js';
 
 /** A kind of pool that passes the suite: a driver, and how its pools are made. */
 export interface Kind {
@@ -23,6 +25,8 @@ export interface Kind {
   readonly config: Readonly<Record<string, string>>;
   /** Directories have no limits. */
   readonly hasLimits: boolean;
+  /** Volumes reserve their whole size, and share no blocks. */
+  readonly isThick?: boolean;
   /** Keys that differ between pools. */
   readonly configOf?: (pool: string) => Readonly<Record<string, string>>;
 }
@@ -39,8 +43,14 @@ export const KINDS: Readonly<Record<string, Kind>> = {
   cephfs: { driver: 'cephfs', config: {}, configOf: (pool) => ({ source: `suite/pools/${pool}` }), hasLimits: false },
   zfs: { driver: 'zfs', config: { size: POOL_SIZE }, hasLimits: true },
   lvm: { driver: 'lvm', config: { size: POOL_SIZE }, hasLimits: true },
+  lvmcluster: { driver: 'lvmcluster', config: { size: '3GiB', 'volume.size': '40MiB' }, hasLimits: true, isThick: true },
   // Nothing is shared there: a snapshot of a virtual machine takes 500 MiB beside its disk.
-  'lvm-thick': { driver: 'lvm', config: { size: '3GiB', 'lvm.use_thinpool': 'false', 'volume.size': '40MiB' }, hasLimits: true },
+  'lvm-thick': {
+    driver: 'lvm',
+    config: { size: '3GiB', 'lvm.use_thinpool': 'false', 'volume.size': '40MiB' },
+    hasLimits: true,
+    isThick: true,
+  },
 };
 
 export const never: AbortSignal = new AbortController().signal;
@@ -56,7 +66,13 @@ export interface Place {
 }
 
 /** These create a driver for a version that is already known. */
-const FOR_VERSION: Readonly<Record<string, typeof btrfsDriver>> = { btrfs: btrfsDriver, ceph: cephDriver, lvm: lvmDriver, zfs: zfsDriver };
+const FOR_VERSION: Readonly<Record<string, typeof btrfsDriver>> = {
+  btrfs: btrfsDriver,
+  ceph: cephDriver,
+  lvm: lvmDriver,
+  lvmcluster: lvmClusterDriver,
+  zfs: zfsDriver,
+};
 /** Asked for once: each program takes its time in an emulated machine. */
 const versions = new Map<string, string>();
 
@@ -95,7 +111,8 @@ export class Bed {
     const path = join(place.folder, 'storage-pools', name);
     const rows = new Map<string, VolumeSpec>();
     const storedVolume = ({ diskName }: VolumeRef): VolumeSpec | undefined => rows.get(diskName);
-    const asked = { name, driver: kind.driver, config: { ...kind.config, ...kind.configOf?.(name), ...config }, path, storedVolume };
+    const keys = { ...kind.config, ...kind.configOf?.(name), ...config };
+    const asked = { name, driver: kind.driver, config: kind.driver === 'lvmcluster' ? withSharedDisk(keys) : keys, path, storedVolume };
     driver.pools.validate(asked.config);
     const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
     return new Bed(kind, place, driver, { ...filled, config: await driver.pools.create(filled) }, rows);
@@ -110,6 +127,7 @@ export class Bed {
   async remove(): Promise<void> {
     await this.empty();
     await this.driver.pools.delete(this.pool);
+    if (this.kind.driver === 'lvmcluster') removeSharedGroup(this.pool);
     await this.driver.stop();
   }
 

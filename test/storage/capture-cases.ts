@@ -113,7 +113,7 @@ export const CAPTURE_CASES: readonly Case[] = [
   { name: 'capture: is a clone whatever zfs.clone_copy says', kinds: ['zfs'], run: isAlwaysClone },
   {
     name: 'capture: is not made where it would be a whole copy',
-    kinds: ['dir', 'lvm-thick'],
+    kinds: ['dir', 'lvm-thick', 'lvmcluster'],
     run: async (bed) => {
       await bed.make(FILES);
       assert.equal(await bed.driver.snapshots.canCapture(bed.pool), false);

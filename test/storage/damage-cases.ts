@@ -12,7 +12,7 @@ export const DAMAGE_CASES: readonly Case[] = [
   { name: 'damage: a leftover that cannot be removed does not stop its pool', kinds: ['dir', 'btrfs'], run: leftovers },
   {
     name: 'damage: a broken file system is named, and restored from its snapshot',
-    kinds: ['ceph', 'zfs', 'lvm', 'lvm-thick'],
+    kinds: ['ceph', 'zfs', 'lvm', 'lvm-thick', 'lvmcluster'],
     run: broken,
   },
   { name: 'damage: keys are loaded, and a locked volume is named', kinds: ['zfs'], run: locked },

@@ -64,7 +64,7 @@ export async function machinesAreClones(bed: Bed): Promise<void> {
   assert.equal(await diskBytesIn(bed.pathOf(other)), 16 * MIB);
   assert.equal(
     existsSync(join(bed.pool.path, 'images', unified.fingerprint + (bed.kind.driver === 'ceph' ? '_ext4' : ''))),
-    bed.pool.config['lvm.use_thinpool'] !== 'false',
+    bed.kind.isThick !== true,
   );
   await bed.driver.images.delete(bed.pool, unified.fingerprint);
   await rm(folder, { recursive: true });

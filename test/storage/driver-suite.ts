@@ -39,7 +39,7 @@ export const CASES: readonly Case[] = [
       // Containers outlive the image that they were made of, and a new one unpacks it again.
       await bed.driver.settled(bed.pool);
       // In a thick pool it would reserve a whole volume.
-      assert.equal(readdirSync(join(bed.pool.path, 'images')).length, bed.pool.config['lvm.use_thinpool'] === 'false' ? 0 : 1);
+      assert.equal(readdirSync(join(bed.pool.path, 'images')).length, bed.kind.isThick === true ? 0 : 1);
       await bed.driver.images.delete(bed.pool, bed.place.image.fingerprint);
       assert.equal(await bed.read(one), 'mine');
       await bed.removeVolume(two);
@@ -153,7 +153,7 @@ export const CASES: readonly Case[] = [
         return blocks * bsize;
       };
       const [small, large] = [await bytesIn('small', 1), await bytesIn('large', 20)];
-      if (bed.pool.config['lvm.use_thinpool'] === 'false') assert.ok(small <= 16 * 1024 ** 2 && large > small);
+      if (bed.kind.isThick === true) assert.ok(small <= 16 * 1024 ** 2 && large > small);
     },
   },
   {

@@ -16,7 +16,7 @@ export const FOREIGN_CASES: readonly Case[] = [
   { name: "foreign: files in the pool's directory stay", run: poolEntries },
   { name: "foreign: the operator's subvolumes stay, and a container's go with it", kinds: ['btrfs'], run: subvolumes },
   { name: 'foreign: a subvolume name or a backup cannot block a removal', kinds: ['btrfs'], run: forgedSubvolumes },
-  { name: 'foreign: LVM snapshots stay', kinds: ['lvm', 'lvm-thick'], run: lvmSnapshots },
+  { name: 'foreign: LVM snapshots stay', kinds: ['lvm', 'lvm-thick', 'lvmcluster'], run: lvmSnapshots },
 ];
 
 export const SMALL = { size: '16MiB' };
@@ -81,6 +81,7 @@ async function unknownSnapshots(bed: Bed): Promise<void> {
     btrfs: `btrfs subvolume snapshot -r ${bed.pathOf(volume)} ${place}`,
     zfs: `zfs snapshot ${name}/custom/default_v@snapshot-manual`,
     lvm: `lvcreate --snapshot --name custom_default_v-manual ${bed.driver.definition.capabilities(bed.pool.config).cachesImages ? '' : '--size 4m'} ${name}/custom_default_v`,
+    lvmcluster: `lvcreate --snapshot --name custom_default_v-manual --size 4m ${name}/custom_default_v`,
   };
   shell(creation[bed.kind.driver as keyof typeof creation]);
   // From the next start on, it looks like one of ours.

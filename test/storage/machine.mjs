@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, copyFile, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -19,9 +19,10 @@ import { machineImage } from './machine-image.mjs';
 const DISK_BYTES = 4 * 1024 ** 3;
 /**
  * Without no_timer_check a busy host can hang the boot. With norandmaps programs lie at the same addresses each time, so that QEMU
- * need not translate them again: starting one takes a third of the time.
+ * need not translate them again: starting one takes a third of the time. Without tsc=reliable a busy host makes the kernel
+ * switch to a clock that is slow to emulate.
  */
-const KERNEL_OPTIONS = 'console=ttyS0 panic=-1 no_timer_check norandmaps';
+const KERNEL_OPTIONS = 'console=ttyS0 panic=-1 no_timer_check tsc=reliable cryptomgr.notests norandmaps';
 /** Options for a VM without nested VMs. One plain CPU is faster to emulate. */
 export const LEAN = { hardware: ['-smp', '1', '-cpu', 'qemu64'], kernelOptions: 'mitigations=off init_on_alloc=0' };
 /** What the files of the payload may need beside their own size. */
@@ -29,19 +30,19 @@ const SLACK_BYTES = 32 * 1024 ** 2;
 
 /**
  * Boots the VM and runs `command`, a file in the directory `payload`, which the VM sees as /payload.
- * @param {MachineOptions & { payload: string, command: string, limitMs: number }} options
+ * @param {MachineOptions & { payload: string, command: string, limitMs: number, signal?: AbortSignal }} options
  * @param {(line: string) => void} onLine Called with each line that the command prints.
  * @returns The command's exit status and the kernel's console output.
  */
 export async function runInMachine(
-  { payload, command, modules, limitMs, memoryMib = 2048, image: name = 'storage', hardware = [], kernelOptions = '' },
+  { payload, command, modules, limitMs, signal, memoryMib = 2048, image: name = 'storage', hardware = [], kernelOptions = '' },
   onLine,
 ) {
   const image = await machineImage(name);
   const work = await mkdtemp(join(tmpdir(), 'incus-ts-machine-'));
   try {
-    await copyFile(join(import.meta.dirname, 'machine-start.sh'), join(payload, 'start'));
-    await chmod(join(payload, 'start'), 0o755);
+    // In one step with the image below, because two machines may share a payload.
+    execFileSync('install', [join(import.meta.dirname, 'machine-start.sh'), join(payload, 'start')]);
     const disks = /** @type {const} */ ([join(image, 'root.img'), join(work, 'payload.img'), join(work, 'disk.img')]);
     const bytes = Number(execFileSync('du', ['-sb', payload], { encoding: 'utf8' }).split('\t')[0]);
     execFileSync('truncate', ['-s', String(Math.ceil((bytes * 1.1 + SLACK_BYTES) / 4096) * 4096), disks[1]]);
@@ -62,6 +63,7 @@ export async function runInMachine(
       { stdio: ['ignore', 'pipe', 'inherit'], env: { ...process.env, TMPDIR: work } },
     );
     const timer = setTimeout(() => machine.kill('SIGKILL'), limitMs);
+    signal?.addEventListener('abort', () => machine.kill('SIGKILL'));
     const lines = createInterface({ input: machine.stdout });
     lines.on('line', onLine);
     await Promise.all([once(machine, 'exit'), once(lines, 'close')]);

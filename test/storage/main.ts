@@ -14,6 +14,7 @@ import { FOREIGN_CASES } from './foreign-cases.js';
 import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
 import { HOLE_CASES } from './hole-cases.js';
 import { KEY_CASES } from './key-cases.js';
+import { LVMCLUSTER_CASES } from './lvmcluster-cases.js';
 import { OWNERSHIP_CASES } from './ownership-cases.js';
 import { REPLICA_CASES } from './replica-cases.js';
 import { STREAM_CASES } from './stream-cases.js';
@@ -74,6 +75,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       TENANT_ZFS_CASES,
       DAMAGE_CASES,
       KEY_CASES,
+      LVMCLUSTER_CASES,
       HOLE_CASES,
       STREAM_CASES,
       REPLICA_CASES,

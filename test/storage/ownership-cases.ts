@@ -14,7 +14,11 @@ export const OWNERSHIP_CASES: readonly Case[] = [
   { name: 'ownership: logical volumes of others stay as they are', kinds: ['lvm', 'lvm-thick'], run: foreignVolumes },
   { name: 'ownership: two pools share a volume group', kinds: ['lvm', 'lvm-thick'], run: twoPools },
   { name: 'ownership: datasets of others stay', kinds: ['zfs'], run: foreignDatasets },
-  { name: 'ownership: names may end in .iso, .block and -snapshots', kinds: ['ceph', 'zfs', 'lvm', 'lvm-thick'], run: suffixes },
+  {
+    name: 'ownership: names may end in .iso, .block and -snapshots',
+    kinds: ['ceph', 'zfs', 'lvm', 'lvm-thick', 'lvmcluster'],
+    run: suffixes,
+  },
 ];
 
 const FORCE = { 'lvm.vg.force_reuse': 'true' };

@@ -8,6 +8,7 @@
  * The kinds `ceph` and `cephfs` get a Ceph cluster on this host; `--tour cephfs` and `--takeover incus ceph` have scripts of their own.
  * `--backups` backs up to a restic repository, and restores from it.
  * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
+ * `--two-hosts` runs a cluster on `lvmcluster` in two machines with one disk.
  * `--docker` runs Docker in a container, with AppArmor and only cgroup 2.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
@@ -38,6 +39,7 @@ import {
   vsockInMachine,
   zfsPeersInMachine,
 } from './tour.mjs';
+import { twoHosts } from './two-hosts.mjs';
 
 /**
  * @import { Versions } from './machine-image.mjs'
@@ -53,6 +55,7 @@ const MODULES = {
   zfs: ['zfs'],
   lvm: ['dm-mod', 'dm-thin-pool'],
   'lvm-thick': ['dm-mod'],
+  lvmcluster: ['dm-mod', 'dm-snapshot'],
   cephfs: ['ceph'],
   ceph: ['rbd'],
 };
@@ -66,6 +69,7 @@ const { values, positionals } = parseArgs({
     networks: { type: 'boolean' },
     hardware: { type: 'boolean' },
     apparmor: { type: 'boolean' },
+    'two-hosts': { type: 'boolean' },
     docker: { type: 'boolean' },
     vsock: { type: 'boolean' },
     exchange: { type: 'boolean' },
@@ -91,6 +95,7 @@ if (values.speed) {
   process.exit((await compareSpeed(pools, modulesOf(pools))) ? 0 : 1);
 }
 if (values.apparmor) process.exit((await apparmorInMachine(positionals)) ? 0 : 1);
+if (values['two-hosts']) process.exit((await twoHosts(positionals)) ? 0 : 1);
 if (values.docker) process.exit((await dockerInMachine()) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
@@ -106,7 +111,7 @@ if (values.exchange) {
 
 const needsCeph = kinds.some((kind) => kind.startsWith('ceph'));
 if (needsCeph) await enterOwnNetwork();
-const image = needsCeph ? 'shared' : 'storage';
+const image = kinds.includes('zfs') ? 'storage' : 'shared';
 const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
 /** @type {string[]} */
 const failed = [];
@@ -171,7 +176,9 @@ async function fill(folder) {
   const image = { fingerprint, metadataPath: metadataPath.replace(folder, '/payload') };
   await writeFile(join(folder, 'order.json'), JSON.stringify({ kinds, match: values.match, sidecar: '/payload/incus-sidecar', image }));
   // Pools need more room than memory has.
-  await writeFile(join(folder, 'suite'), 'TMPDIR=/mnt exec node suite.mjs suite "$(cat order.json)"\n');
+  const suite = 'TMPDIR=/mnt exec node suite.mjs suite "$(cat order.json)"\n';
+  await copyFile(join(import.meta.dirname, 'lvmlockd.sh'), join(folder, 'lvmlockd.sh'));
+  await writeFile(join(folder, 'suite'), kinds.includes('lvmcluster') ? `WITHOUT_UDEV=1 bash lvmlockd.sh 1 && ${suite}` : suite);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { realpathSync } from 'node:fs';
-import { copyFile, cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -8,6 +8,7 @@ import { stockIncus, stockLxd } from '../../tools/debian.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
 import { addCephfs } from './cephfs-servers.mjs';
+import { withInstalledProduct } from './installed-product.mjs';
 import { LEAN, runInMachine } from './machine.mjs';
 
 /**
@@ -69,6 +70,13 @@ export function takeoverInMachine(source, kinds, modules, match) {
       ...LEAN,
       modules: [...modules, 'bridge', 'veth', 'overlay'],
       folders: { stock: join(cache, 'stock-incus') },
+    });
+  if (kinds.includes('lvmcluster'))
+    return inMachine('takeover-lvmcluster.sh', '', {
+      ...LEAN,
+      image: 'shared',
+      modules: [...modules, 'bridge', 'veth', 'overlay'],
+      folders: { stock: join(cache, 'stock-incus'), 'lvmlockd.sh': join(import.meta.dirname, 'lvmlockd.sh') },
     });
   return inMachine('takeover.sh', `SOURCE=${source} KINDS='${kinds.join(' ')}' KILL_AT='${killAt}'`, {
     modules: [...modules, 'bridge', 'veth', 'overlay', 'kvm_amd', 'vhost_vsock'],
@@ -251,26 +259,11 @@ async function inMachine(script, variables, options) {
 
 /** @param {string} script @param {string} variables @param {ScriptOptions} options @param {(payload: string) => Promise<void>} [fill] */
 async function inOwnMachine(script, variables, { folders = {}, onLine = (line) => console.log(line), ...machine }, fill) {
-  const payload = await mkdtemp(join(tmpdir(), 'incus-ts-tour-'));
-  try {
-    const packages = join(payload, 'packages');
-    const names = ['incus-ts', 'incus-ts-client', 'incus-ts-node'];
-    execFileSync(process.execPath, [join(root, 'tools/package/main.mjs'), ...names, '--quickjs-optional', '--out', packages], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    });
-    execFileSync('sh', ['-c', 'for file in "$0"/*.deb; do dpkg-deb -x "$file" "$1"; done', packages, payload]);
-    await rm(packages, { recursive: true });
-    const image = execFileSync(process.execPath, [join(root, 'test/fixtures/images/busybox.mjs'), '--out', payload, '--compression', 'gz']);
-    await copyFile(JSON.parse(image.toString()).metadataPath, join(payload, 'image.tar.gz'));
-    await copyFile(join(import.meta.dirname, script), join(payload, script));
-    for (const [name, folder] of Object.entries(folders))
-      await cp(folder, join(payload, name), { recursive: true, verbatimSymlinks: true });
+  return withInstalledProduct({ ...folders, [script]: join(import.meta.dirname, script) }, async (payload) => {
     await fill?.(payload);
     await writeFile(join(payload, 'tour'), `${variables} exec bash /payload/${script}\n`);
     const { status, console: said } = await runInMachine({ ...machine, payload, command: 'tour', limitMs: LIMIT_MS }, onLine);
     if (status === undefined) console.log(said.slice(-4000));
     return status === 0;
-  } finally {
-    await rm(payload, { recursive: true, force: true });
-  }
+  });
 }

@@ -64,7 +64,7 @@ ${table(
   MISSING_FEATURES.map(({ area, feature, instead }) => [area, feature, instead]),
 )}
 
-### Keys, devices and drivers
+### Keys and devices
 
 ${table(
   ['Kind', 'Refused'],

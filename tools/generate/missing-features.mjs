@@ -25,13 +25,13 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Instances',
-    feature: 'AMD SEV and the other [instance keys below](#keys-devices-and-drivers)',
+    feature: 'AMD SEV and the other [instance keys below](#keys-and-devices)',
     instead: 'Unset the key',
     messages: ['configuration key'],
   },
   {
     area: 'Devices',
-    feature: 'MIG GPUs, TPMs in containers, hardware acceleration of OVN NICs and the other [devices below](#keys-devices-and-drivers)',
+    feature: 'MIG GPUs, TPMs in containers, hardware acceleration of OVN NICs and the other [devices below](#keys-and-devices)',
     instead: 'Pass through whole GPUs, pass device nodes with `unix-char`, or use a NIC with `nictype=sriov`',
     files: ['device-config.ts'],
   },
@@ -61,9 +61,9 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Clustered LVM. If its tools are not installed, the status is 400',
-    instead: 'Use [a different driver](storage.md). For shared storage, use [`dir.shared`](clusters.md#healing)',
-    messages: ['storage driver'],
+    feature: '`block.type=qcow2` and the pool key `size` on [`lvmcluster`](shared-lvm.md)',
+    instead: 'Raw disks have snapshots too. Grow the volume group with `pvresize` or `vgextend`',
+    messages: ['qcow2 disks in lvmcluster pools', 'changing the size of an lvmcluster pool'],
   },
   {
     area: 'Storage',
@@ -73,9 +73,9 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Live migration of a VM with a TPM on `ceph`, and of a VM with disks on `lvmcluster`',
+    feature: 'Live migration of a VM with a TPM on `ceph` or `lvmcluster`',
     instead: 'Move it with `--stateless`, which copies no data either',
-    messages: ['live migration of a VM with a TPM in pool', 'live migration with disks in pool'],
+    messages: ['live migration of a VM with a TPM in pool'],
   },
   {
     area: 'Storage',

@@ -12,6 +12,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
     reason: 'Needs Docker Hub. test/system/application-containers.test.ts runs such commands with a registry of its own',
   },
   { page: 'docs/cephfs.md', commands: /^incus /, reason: 'Needs CephFS in the kernel. test/storage/tour-cephfs.sh runs such commands' },
+  { page: 'docs/shared-lvm.md', commands: /^incus /, reason: 'Needs the device mapper. test/storage/two-hosts.sh runs such commands' },
   { page: 'docs/ceph.md', commands: / create remote /, reason: 'Needs Ceph. test/system/ceph.test.ts runs such commands' },
   { page: 'docs/buckets.md', commands: / create s3 /, reason: 'Needs Ceph. test/release/cephobject.test.ts runs such commands' },
   { page: 'docs/correctness.md', commands: /^npm /, reason: 'Starts the simulations and other tests, some for half an hour' },

@@ -2,7 +2,6 @@ import { DEVICE_KINDS, type DeviceKind } from '@incus/api/devices/device-kinds.j
 import { INSTANCE_CONFIG_KEYS } from '@incus/api/instances/instance-config-keys.js';
 import { isSupportedKey, UNSUPPORTED_KEYS_OF_CONTAINERS, UNSUPPORTED_VALUES_OF_CONTAINERS } from '../instances/admission/config-checks.js';
 import { supportedKinds, unsupportedOptions } from '../instances/devices/device-rules.js';
-import { UNIMPLEMENTED } from '../storage/storage-drivers.js';
 import { ABSENT } from '../server/server-config-update.service.js';
 
 const INSTANCE_TYPES = [
@@ -10,7 +9,7 @@ const INSTANCE_TYPES = [
   ['virtual-machine', 'VM'],
 ] as const;
 
-/** The keys, values, devices and drivers of Incus that answer 501, read from the tables that refuse them. For `docs/compatibility.md`. */
+/** The keys, values and devices of Incus that answer 501, read from the tables that refuse them. For `docs/compatibility.md`. */
 export function missingSettings(): Readonly<Record<string, readonly string[]>> {
   const instanceKeys = Object.keys(INSTANCE_CONFIG_KEYS);
   return {
@@ -21,7 +20,6 @@ export function missingSettings(): Readonly<Record<string, readonly string[]>> {
       ...Object.entries(UNSUPPORTED_VALUES_OF_CONTAINERS).flatMap(([key, values]) => values.map((value) => `${key}=${value}`)),
     ],
     ...Object.fromEntries(INSTANCE_TYPES.map(([type, label]) => [`${label} devices and their options`, missingDevices(type)])),
-    'Storage drivers': [...UNIMPLEMENTED.keys()],
   };
 }
 

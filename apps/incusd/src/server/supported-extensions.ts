@@ -408,6 +408,8 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'storage_zfs_blocksize',
   'storage_lvm_vg_rename',
   'storage_lvm_thinpool_rename',
+  'storage_lvm_cluster',
+  'storage_lvm_cluster_create',
   'storage_lvm_metadatasize',
   'storage_zfs_vdev',
   'storage_volume_state_total',

@@ -1,12 +1,9 @@
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
-import { invalid, notImplemented } from '@incus/base/fault.js';
-import type { HostRequirements, StorageDriver } from '@incus/drivers/storage/driver.js';
+import { invalid } from '@incus/base/fault.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { port } from '../port.js';
-
-/** Drivers of Incus that we do not implement. Like Incus, we first report a tool that they would need. */
-export const UNIMPLEMENTED: ReadonlyMap<string, HostRequirements> = new Map([['lvmcluster', { tools: ['lvm', 'lvmlockctl', 'sanlock'] }]]);
 
 /** Where tools are looked for: the daemon's own PATH may be a short one. */
 const TOOL_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
@@ -31,17 +28,17 @@ export class StorageDrivers {
     return this.drivers.get(name);
   }
 
-  /** @throws Fault `invalid` for a driver that does not exist or whose tools are missing, `not-implemented` for one we lack. */
+  /** @throws Fault `invalid` for a driver that does not exist or whose tools are missing */
   async require(name: string): Promise<StorageDriver> {
     const driver = this.drivers.get(name);
     if (driver !== undefined) return driver;
-    const requirements = STORAGE_DRIVERS.get(name)?.requires ?? UNIMPLEMENTED.get(name);
+    const requirements = STORAGE_DRIVERS.get(name)?.requires;
     if (requirements === undefined) throw invalid('Unknown driver');
     const { tools, quote = '"', module } = requirements;
     for (const tool of tools) if (!(await isInstalled(tool))) throw invalid(`Required tool ${quote}${tool}${quote} is missing`);
     if (module !== undefined)
       throw invalid(`The kernel cannot load the module "${module}". Install it for the kernel that runs, then restart incusd`);
-    throw notImplemented(`storage driver ${name}`);
+    throw invalid(`The storage driver "${name}" was not usable when the daemon started. Restart incusd`);
   }
 }
 export const StorageDriversOf = port('StorageDrivers');

@@ -47,7 +47,9 @@ export function missingVersions(fileSystem: string, kernel: string, zfs: string)
 }
 
 const fileSystemIn = (pool: PoolSpec, volume: StorageVolumeRecord): string =>
-  ['lvm', 'ceph'].includes(pool.driver) || isTrue(volume.config['zfs.block_mode']) ? fileSystemOf(pool, specOf(volume)) : pool.driver;
+  ['lvm', 'lvmcluster', 'ceph'].includes(pool.driver) || isTrue(volume.config['zfs.block_mode'])
+    ? fileSystemOf(pool, specOf(volume))
+    : pool.driver;
 
 /** Root volumes and custom volumes of this member's unprivileged containers. */
 function mappedVolumes(view: View, pool: string, nodeId: number): StorageVolumeRecord[] {

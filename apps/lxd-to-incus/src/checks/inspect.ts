@@ -31,7 +31,7 @@ import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.j
 import { bucketFindings } from './minio-buckets.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
-const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm', 'ceph', 'cephobject']);
+const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm', 'lvmcluster', 'ceph', 'cephobject']);
 
 /**
  * Finds obstacles with the code that validates requests, so that a feature stops being an obstacle as soon as the daemon has it.
@@ -104,7 +104,7 @@ function volumeFindings(view: View, pool: Pick<PoolSpec, 'name' | 'driver'>, dri
     if (owner !== nodeId || type === 'image') return [];
     const about = named('volume', `${pool.name}/${name}`, project);
     return [
-      ...(pool.driver === 'lvm' && looksLikeIso(volume)
+      ...(pool.driver.startsWith('lvm') && looksLikeIso(volume)
         ? [obstacle(about, 'would be mistaken for a volume of type "iso"', 'Rename it on the source')]
         : []),
       // Old versions of LXD noted the size of a root disk in its volume, too.

@@ -15,6 +15,7 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
   ['umoci', /^umoci$/],
   ['btrfs-progs', /^(btrfs|btrfstune|mkfs\.btrfs)$/],
   ['zfsutils-linux', /^(zfs|zpool|zdb|zstream)$/],
+  ['lvm2-lockd', /^lvmlockctl$/],
   ['lvm2', /^(lvm|(lv|vg|pv)(s|create|change|remove|rename|extend|resize))$/],
   ['thin-provisioning-tools', /^thin_/],
   ['e2fsprogs', /^(mkfs\.ext4|e2fsck|resize2fs|tune2fs|chattr)$/],

@@ -5,12 +5,13 @@ import type { PoolSpec } from './contract/specs.js';
 import { DIR } from './dir/dir.driver.js';
 import type { DriverOptions, StorageDriver, StorageDriverDefinition } from './driver.js';
 import { LVM } from './lvm/lvm.driver.js';
+import { LVMCLUSTER } from './lvmcluster/lvmcluster.driver.js';
 import { CEPH } from './rbd/rbd.driver.js';
 import { ZFS } from './zfs/zfs.driver.js';
 
 /** Every storage driver by its name, in the order in which the API and `incus admin doctor` list them. */
 export const STORAGE_DRIVERS = new Map<string, StorageDriverDefinition>(
-  [DIR, BTRFS, LVM, ZFS, CEPH, CEPHFS, CEPHOBJECT].map((one) => [one.name, one]),
+  [DIR, BTRFS, LVM, LVMCLUSTER, ZFS, CEPH, CEPHFS, CEPHOBJECT].map((one) => [one.name, one]),
 );
 
 /** The drivers that are usable on this host. */
@@ -29,3 +30,7 @@ export const isSharedPool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'conf
 /** Whether a pool is shared, and each of its volumes can be used on one member at a time. */
 export const isExclusivePool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
   STORAGE_DRIVERS.get(driver)?.capabilities(config).exclusive === true;
+
+/** Whether a pool is exclusive, and no member can take a volume from a host that still runs. Its holder has to let go. */
+export const needsSurrender = (pool: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
+  isExclusivePool(pool) && STORAGE_DRIVERS.get(pool.driver)?.capabilities(pool.config).fences !== true;

@@ -31,12 +31,17 @@ export interface Volumes {
   /** Releases what this member holds of the volume and its snapshots, because a different member owns it now. Safe to repeat. */
   deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /**
+   * In an exclusive pool that does not fence: as {@link deactivate}, for an unused volume that is this member's as far as it knows. The next
+   * {@link activate} takes it again.
+   */
+  surrender?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /**
    * In a pool where one member holds each volume: lets a VM on this member open the disk of a different member's volume. The files beside
    * the disk are a copy. The loan ends with {@link deactivate}, or becomes this member's hold with {@link activate} when the row has moved.
    * Undefined unless the capability is `lendsDisks`.
    */
   borrow?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
-  /** Before a different member borrows a VM's volume: writes what this one has buffered. */
+  /** Before a different member borrows a VM's volume or one of its disks: writes what this one has buffered, and shares its lock. */
   lend?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
 
   /** @param fill Undefined: the volume is empty, except for a container's `rootfs`. It may set owner and mode of a custom volume. */

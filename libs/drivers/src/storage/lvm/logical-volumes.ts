@@ -1,6 +1,7 @@
 import { lstatSync } from 'node:fs';
 import { basename, join, relative, sep } from 'node:path';
-import { Fault } from '@incus/base/fault.js';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -14,11 +15,23 @@ import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../layout/vo
 const DEFAULT_THIN_POOL = 'IncusThinPool';
 
 export const groupOf = (pool: PoolSpec): string => pool.config['lvm.vg_name'] || pool.name;
-export const isThin = (pool: Pick<PoolSpec, 'config'>): boolean => isTrueOrEmpty(pool.config['lvm.use_thinpool']);
+/** A thin pool can be active on one host only, so a shared group has none. */
+export const isThin = (pool: Pick<PoolSpec, 'config'> & { readonly driver?: string }): boolean =>
+  pool.driver !== 'lvmcluster' && isTrueOrEmpty(pool.config['lvm.use_thinpool']);
 export const thinPoolOf = (pool: PoolSpec): string => pool.config['lvm.thinpool_name'] || DEFAULT_THIN_POOL;
 
+/** lvmlockd does not queue the hosts that want the lock of a shared group: a command fails before it has changed anything. */
+const GROUP_IS_BUSY = /lock failed: held by other host|lock skipped: held by other host[^]*due to failed lock/;
+const GROUP_PATIENCE_MS = 60_000;
+
 export async function lvm(program: string, ...args: readonly string[]): Promise<string> {
-  return runOk([program, ...args]);
+  for (const deadlineMs = performance.now() + GROUP_PATIENCE_MS; ; await pause(100 + 400 * Math.random())) {
+    try {
+      return await runOk([program, ...args]);
+    } catch (error) {
+      if (!GROUP_IS_BUSY.test(messageOf(error)) || performance.now() >= deadlineMs) throw error;
+    }
+  }
 }
 
 /** A hyphen separates the name of a snapshot from that of its volume. */
@@ -95,6 +108,8 @@ export function requireReadableName(pool: PlacedPool, path: string): void {
 export const looksLikeDisk = (pool: PlacedPool, path: string): boolean =>
   pool.ofDisks !== true && pathOfName(disksOf(pool), volumeNameOf(pool, path)) !== undefined;
 
+/** Stock Incus marks the volume groups of its pools with this tag. */
+export const USED = 'incus_pool';
 const OWNER = 'incus-ts:';
 /** The tag of a pool on its volume group, its thin pool and its logical volumes. */
 export const ownerOf = (pool: PoolSpec): string => `${OWNER}${pool.name}`;

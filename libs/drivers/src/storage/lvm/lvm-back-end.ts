@@ -45,15 +45,13 @@ import {
   tagsOf,
   thinPoolOf,
   thinSpace,
+  USED,
 } from './logical-volumes.js';
 import { LvmDisks } from './lvm-disks.js';
 import { LvmTrees } from './lvm-trees.js';
 import { isSharedGroup, type OwnVolume, ownVolumes } from './own-volumes.js';
 
 type Config = Readonly<Record<string, string>>;
-
-/** Stock Incus marks the volume groups of its pools with this tag. */
-const USED = 'incus_pool';
 
 /** Pools on LVM: a loop file of our own, a disk, or a volume group that is there. */
 export class LvmBackEnd implements TreeBackEnd {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
-import { run, runOk } from '../programs/programs.js';
+import { runOk } from '../programs/programs.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import {
   clearRoot,
@@ -241,8 +241,14 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   protected async permit(path: string, permission: 'r' | 'rw'): Promise<void> {
-    const { exitCode, stderr } = await run(['lvchange', '--permission', permission, this.nameOf(path)]);
-    if (exitCode !== 0 && !stderr.includes('already')) throw new Fault('internal', `Failed to change "${path}": ${stderr.trim()}`);
+    await lvm('lvchange', '--permission', permission, this.nameOf(path)).catch((error: unknown) => {
+      if (!/ is already (read.only|writable)/.test(messageOf(error))) throw error;
+    });
+  }
+
+  /** More options for `lvcreate`. */
+  protected creationOptions(): string[] {
+    return [];
   }
 
   protected nameOf(path: string): string {
@@ -281,7 +287,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     const isNew = !existsSync(path);
     makePlace(path);
     try {
-      await lvm('lvcreate', '--name', name, ...tags.flatMap((tag) => ['--addtag', tag]), ...options);
+      await lvm('lvcreate', '--name', name, ...tags.flatMap((tag) => ['--addtag', tag]), ...this.creationOptions(), ...options);
     } catch (error) {
       // With its directory, the clean-up would remove the logical volume that had the name before.
       if (isNew && (messageOf(error).includes('already exists') || !(await this.exists(path)))) rmdirSync(path);

@@ -2,7 +2,7 @@ import { probePrograms } from '../../host/host-check.js';
 import { probeModules } from '../../host/module-check.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
-import { runIfInstalled } from '../programs/programs.js';
+import { type OnProblem, runIfInstalled } from '../programs/programs.js';
 import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { TreeCopier } from '../trees/tree-copy.js';
 import { isThin } from './logical-volumes.js';
@@ -26,12 +26,18 @@ export const LVM: StorageDriverDefinition = {
     },
   }),
   load: async (options) => {
-    const answer = await runIfInstalled(['lvm', 'version'], options.onProblem);
-    const versions = [...(answer?.stdout ?? '').matchAll(/ version:\s+(.+)$/gm)].map(([, version]) => version);
-    // The third version is that of the kernel's device mapper.
-    return versions.length < 3 ? undefined : lvmDriver(versions.join(' / '), options);
+    const version = await lvmVersion(options.onProblem);
+    return version === undefined ? undefined : lvmDriver(version, options);
   },
 };
+
+/** @returns undefined when the host lacks the tools or the kernel module */
+export async function lvmVersion(onProblem: OnProblem): Promise<string | undefined> {
+  const answer = await runIfInstalled(['lvm', 'version'], onProblem);
+  const versions = [...(answer?.stdout ?? '').matchAll(/ version:\s+(.+)$/gm)].map(([, version]) => version);
+  // The third version is that of the kernel's device mapper.
+  return versions.length < 3 ? undefined : versions.join(' / ');
+}
 
 /** @param version The versions of the tools, the library and the kernel driver. */
 export const lvmDriver = (version: string, options: DriverOptions): TreeDriver =>

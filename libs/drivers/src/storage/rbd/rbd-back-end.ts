@@ -1,14 +1,15 @@
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { fileSystemOf } from '../block/file-systems.js';
+import { noteUse, wasUsed } from '../block/pool-use.js';
 import { cephName } from '../ceph/ceph-keys.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import type { PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec, VolumeSpec } from '../contract/specs.js';
-import { HOLDS, makeFolder } from '../layout/volume-layout.js';
+import { HOLDS } from '../layout/volume-layout.js';
 import type { OnProblem } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import { commandLine } from '../trees/foreign-objects.js';
@@ -129,7 +130,7 @@ export class RbdBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    return existsSync(usedFile(pool)) && (await new OsdPool(pool).list())?.includes(placeholderOf(pool)) === true;
+    return wasUsed(pool) && (await new OsdPool(pool).list())?.includes(placeholderOf(pool)) === true;
   }
 
   /** Volumes that the database does not know. With `ceph.osd.force_reuse` they are those of the other server. */
@@ -185,14 +186,6 @@ export class RbdBackEnd implements TreeBackEnd {
 }
 
 const isReused = (pool: PoolSpec): boolean => isTrue(pool.config['ceph.osd.force_reuse']) || isFalse(pool.config['volatile.pool.pristine']);
-
-/** Proves that the placeholder is this pool's, and not that of a server which made a creation fail. */
-const usedFile = (pool: PoolSpec): string => join(pool.path, HOLDS, 'used');
-
-function noteUse(pool: PoolSpec): void {
-  makeFolder(join(pool.path, HOLDS), 0o700);
-  if (!existsSync(usedFile(pool))) writeFileSync(usedFile(pool), '', { flush: true });
-}
 
 async function removeOsdPool({ client, name }: OsdPool): Promise<void> {
   await client.ok('ceph', ['osd', 'pool', 'delete', name, name, '--yes-i-really-really-mean-it']);

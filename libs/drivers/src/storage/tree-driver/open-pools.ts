@@ -75,6 +75,7 @@ export class OpenPools {
     await open?.spares?.stop();
     await open?.images.stop();
     await open?.trash?.stop();
+    await open?.stop?.();
   }
 
   private async mount(pool: PoolSpec): Promise<OpenPool> {

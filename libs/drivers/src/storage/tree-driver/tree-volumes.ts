@@ -75,6 +75,11 @@ export class TreeVolumes implements Volumes {
     await (await this.parts.pools.trees(pool)).deactivate?.(volumePath(pool, volume));
   }
 
+  async surrender(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.endFileServers(pool, volume);
+    await (await this.parts.pools.trees(pool)).surrender?.(volume);
+  }
+
   async borrow(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await (await this.parts.pools.trees(pool)).borrow?.(volume);
   }

@@ -75,6 +75,8 @@ export interface MountedTrees {
   readonly spares?: ImageSpares;
   /** For back ends that remove discarded trees in the background. */
   readonly trash?: Pick<Trash, 'emptied' | 'stop'>;
+  /** Ends the back end's other background work. */
+  readonly stop?: () => Promise<void>;
 }
 
 /** Quotas and usage of the trees of a pool. */

@@ -70,6 +70,8 @@ export interface Trees {
    * to this member. Otherwise it has no directories afterwards, unless this member is creating it.
    */
   locate?(volume: VolumeRef): Promise<void>;
+  /** See `Volumes.surrender`. */
+  surrender?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.borrow`. */
   borrow?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.lend`. */

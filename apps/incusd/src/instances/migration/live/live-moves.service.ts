@@ -63,9 +63,6 @@ export class LiveMoves {
     // swtpm would go on writing to the target's copy of the volume's files.
     if (this.volumes.isExclusive({ pool: root }) && devicesOfType(instance.expandedDevices, 'tpm').length > 0)
       throw notImplemented(`live migration of a VM with a TPM in pool "${root}"`);
-    for (const { pool } of [this.specs.volumeOf(instance), ...attachedVolumes(instance)])
-      if (this.volumes.isShared({ pool }) && !this.volumes.servesTwoMembers({ pool }))
-        throw notImplemented(`live migration with disks in pool "${pool}", which one member at a time can open`);
   }
 
   /** As {@link check}, for a migration to a different server, which sees no pool of this one. */

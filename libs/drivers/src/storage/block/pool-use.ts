@@ -1,0 +1,14 @@
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { PoolSpec } from '../contract/specs.js';
+import { HOLDS, makeFolder } from '../layout/volume-layout.js';
+
+const noteOf = (pool: PoolSpec): string => join(pool.path, HOLDS, 'used');
+
+/** Proves that the shared storage is this pool's, and not that of a different server, because of which a creation failed. */
+export const wasUsed = (pool: PoolSpec): boolean => existsSync(noteOf(pool));
+
+export function noteUse(pool: PoolSpec): void {
+  makeFolder(join(pool.path, HOLDS), 0o700);
+  if (!wasUsed(pool)) writeFileSync(noteOf(pool), '', { flush: true });
+}
