@@ -13,6 +13,11 @@ export class DaemonVolumes {
     return this.keyOf(volume) !== undefined;
   }
 
+  /** As {@link uses}, but not for a volume of the same name in a different project. */
+  isExactly(volume: Named & { readonly project: string }): boolean {
+    return volume.project === 'default' && this.uses(volume);
+  }
+
   /** The server key that names the volume. Like Incus, this compares pool and name and ignores the project. */
   keyOf({ pool, name }: Named): string | undefined {
     const config = this.local.config();

@@ -47,6 +47,7 @@ export class HeldVolumes {
 
   start(): void {
     this.unwatch = this.store.watch((commit) => this.heard(commit), { onGap: () => this.releaseAll() });
+    this.releaseAll();
   }
 
   stop(): Promise<void> {
@@ -69,6 +70,12 @@ export class HeldVolumes {
       if (former !== undefined) await this.giveBack(volume.id, former);
       throw error;
     }
+  }
+
+  /** At the source of a live migration, before the target opens the volume. */
+  async lend(volume: StorageVolumeRecord): Promise<void> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    await driver.volumes.lend?.(spec, refOf(volume));
   }
 
   /** Until {@link settleArrival}, the volume stays with the member from which its VM is being live-migrated. */
@@ -113,7 +120,8 @@ export class HeldVolumes {
     }
   }
 
-  private releaseAll(): void {
+  /** Lets go of the volumes of other members. The recovery after a crash may have given one its name back. */
+  releaseAll(): void {
     for (const pool of [...this.known.byName().values()].filter(isExclusivePool))
       for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name)))
         if (volume.nodeId !== this.thisMember.id && !this.loans.has(volume.id)) this.release(volume);
@@ -122,7 +130,7 @@ export class HeldVolumes {
   private release(volume: StorageVolumeRecord | undefined): void {
     const pool = this.known.byName().get(volume?.pool ?? '');
     // The daemon's own directories stay, and the other member gives the row back.
-    if (volume?.type !== 'custom' || pool === undefined || !isExclusivePool(pool) || this.daemonVolumes.uses(volume)) return;
+    if (volume?.type !== 'custom' || pool === undefined || !isExclusivePool(pool) || this.daemonVolumes.isExactly(volume)) return;
     void this.releases.run(volume.id, async () => {
       if (!this.mounts.isUsable(volume.pool)) return;
       const { driver, spec } = this.mounts.usable(volume.pool);

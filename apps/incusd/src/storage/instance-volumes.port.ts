@@ -70,10 +70,8 @@ export interface InstanceVolumes {
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
   /** Whether one member at a time holds a volume of the shared pool. */
   isExclusive(volume: Pick<InstanceVolume, 'pool'>): boolean;
-  /** Whether the pool is shared, and the target of a live migration can open its disks while the source still uses them. */
-  servesTwoMembers(volume: Pick<InstanceVolume, 'pool'>): boolean;
-  /** At the source of a live migration on a shared pool. */
-  lend(volume: InstanceVolume): Promise<void>;
+  /** At the source of a live migration. @param volume Undefined: the root disk is copied. @param attached The VM's custom volumes. */
+  lend(volume: InstanceVolume | undefined, attached: readonly AttachedName[]): Promise<void>;
   /** At its target, before the VM starts there. @param attached Its custom volumes. */
   borrow(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
   /** Before the VM resumes at either end, or after it has ended there. Waits until the other member has let go. Safe to repeat. */

@@ -191,12 +191,9 @@ export class InstanceVolumesService implements InstanceVolumes {
     return isExclusivePool(this.mounts.usable(pool).spec);
   }
 
-  servesTwoMembers({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
-    const { shared, exclusive, lendsDisks } = capabilitiesOf(this.mounts.usable(pool));
-    return shared && (exclusive !== true || lendsDisks === true);
-  }
-
-  async lend(volume: InstanceVolume): Promise<void> {
+  async lend(volume: InstanceVolume | undefined, attached: readonly AttachedName[]): Promise<void> {
+    for (const one of this.heldAmong(attached)) await this.held.lend(one);
+    if (volume === undefined) return;
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.volumes.lend?.(spec, refOf(volume));
   }

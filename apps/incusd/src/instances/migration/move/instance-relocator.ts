@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { Caller } from '../../../access/caller.js';
@@ -39,7 +40,9 @@ export class InstanceRelocator {
       refuseDependentDisks(instance.devices, 'be moved like this', 'Stop it, and change only its member, or only its pool and project');
     if (planned.route === 'local') return this.cleanup.afterLocalMove(planned, await this.local.run(caller, planned, signal));
     if (planned.route === 'rows-only') await this.records.handOver(caller, planned);
-    else await this.departure.run(caller, planned, signal);
+    const refusal = planned.route === 'rows-only' ? undefined : await this.departure.run(caller, planned, signal);
     await this.cleanup.afterDeparture(planned);
+    if (refusal !== undefined)
+      throw faultFrom(`The VM has moved to cluster member "${target.name}", but may still be paused there`, refusal);
   }
 }

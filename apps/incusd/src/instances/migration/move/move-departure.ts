@@ -8,10 +8,11 @@ import { type Peers, PeersOf } from '../../../member/peers.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
 import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { attachedVolumes } from '../../devices/disk/disk-selectors.js';
 import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import type { PlannedMove } from './move-planner.js';
-import { type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
+import { lastRefusal, type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
 import { MoveRecords } from './move-records.js';
 import { watchPeer } from './peer-watch.js';
 
@@ -28,8 +29,11 @@ export class MoveDeparture {
     @Log private readonly log: Log,
   ) {}
 
-  /** Must be called inside the instance's turn. Resolves when the rows say that the instance is on the target. */
-  async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<void> {
+  /**
+   * Must be called inside the instance's turn. Resolves when the rows say that the instance is on the target.
+   * @returns why a VM on a shared pool did not resume there
+   */
+  async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<Fault | undefined> {
     const { instance, plan, move, target } = planned;
     const end: MoveEnd = { volume: plan.from, kind: 'departure', token: move.token };
     // The caller's rights are checked here; the socket is for members only.
@@ -44,6 +48,7 @@ export class MoveDeparture {
     let failure: Error = new Fault('internal', 'The instance did not move');
     let belongsHere = true;
     let isCommitted = false;
+    let refusal: Fault | undefined;
     try {
       await this.records.begin(planned);
       const changes = await this.send(channel, planned, AbortSignal.any([signal, lost.signal]));
@@ -56,12 +61,19 @@ export class MoveDeparture {
       failure = isCut ? new Fault('internal', cut, {}, { cause: error }) : (error as Error);
     } finally {
       signal.removeEventListener('abort', abort);
-      stopWatching();
-      // The rows decide the outcome: a commit that reported an error may still have been applied.
-      belongsHere = await this.settlement.settle(end).finally(() => channel.close());
+      try {
+        // The rows decide the outcome: a commit that reported an error may still have been applied.
+        belongsHere = await this.settlement.settle(end);
+        // The target resumes the VM only when it has the locks, which this member has just released.
+        if (isCommitted && planned.isLive && planned.isShared) refusal = await lastRefusal(channel);
+      } finally {
+        stopWatching();
+        channel.close();
+      }
     }
     if (belongsHere) throw failure;
     if (!isCommitted) this.log.warn({ reason: failure.message, instance: instance.name }, 'move committed, although the reply was lost');
+    return refusal;
   }
 
   /** @returns The keys that the target has changed. */
@@ -77,7 +89,7 @@ export class MoveDeparture {
       .map(({ method, features }) => ({ method, features: [...features] }));
     const live = !isLive ? {} : ({ live: isShared ? 'shared' : 'copied' } as const);
     const offer: Offer = { instance: move.instanceId, token: move.token, pool, project, name, snapshots, types, ...live };
-    if (isLive && isShared) await this.volumes.lend(plan.from);
+    if (isLive) await this.volumes.lend(isShared ? plan.from : undefined, attachedVolumes(instance));
     await sendDocument(channel, offer);
     const type = await receiveAcceptance(channel, isLive);
     const order = { channel, type, snapshots, refresh: false, allowInconsistent: isLive, isDiskLater: isLive, signal, onProgress };

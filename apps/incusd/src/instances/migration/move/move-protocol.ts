@@ -51,6 +51,10 @@ export async function receiveArrival(channel: Channel): Promise<Readonly<Record<
   return changes;
 }
 
+/** After the commit. The target closes the connection when the VM runs, and sends nothing more unless that fails. */
+export const lastRefusal = (channel: Channel): Promise<Fault | undefined> =>
+  receiveDocument(channel).then(refusalOfTarget, () => undefined);
+
 /** A target reports its failure at once. */
 const REASON_MS = 2_000;
 
@@ -61,7 +65,7 @@ export async function refusalAfterFailure(channel: Channel & { readonly lastWord
   if (said !== undefined) return said;
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), REASON_MS)));
-  const told = receiveDocument(channel).then(refusalOfTarget, () => undefined);
+  const told = lastRefusal(channel);
   try {
     return await Promise.race([told, late]);
   } finally {
