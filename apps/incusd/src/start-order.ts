@@ -14,6 +14,8 @@ import { LeaseKeeper } from './healing/lease-keeper.js';
 import { LeaseRenewer } from './healing/lease-renewer.js';
 import { SharedInstances } from './healing/shared-instances.js';
 import { SilentPools } from './healing/silent-pools.js';
+import { VolumeSurrender } from './healing/volume-surrender.js';
+import { LatePools } from './healing/late-pools.js';
 import { EventTargets } from './events/targets/event-targets.service.js';
 import { GuestApiListener } from './guest-api/guest-api-listener.js';
 import { MachineApi } from './guest-api/machine-api.js';
@@ -187,6 +189,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
     nest.get(LeaseRenewer),
+    nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),
     nest.get(InstanceAclsReconciler),
     nest.get(DescriptionKeeper),
@@ -252,6 +255,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SilentPools),
     nest.get(OperationHistory),
     { start: () => nest.get(InterruptedTrials).startAgain(lifecycle.stopping) },
+    { start: () => nest.get(LatePools).start(lifecycle.stopping) },
     {
       start: () =>
         void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),

@@ -12,13 +12,26 @@ import { LeaseKeeper } from './lease-keeper.js';
 import { FailoverController } from './failover.controller.js';
 import { Failovers } from './failovers.js';
 import { FenceWait } from './fence-wait.js';
+import { LatePools } from './late-pools.js';
 import { ManualFailover } from './manual-failover.js';
 import { PoolAnswersController } from './pool-answers.controller.js';
 import { SilentPools } from './silent-pools.js';
+import { VolumeSurrender } from './volume-surrender.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ServerModule, StorageModule],
   controllers: [FailoverController, PoolAnswersController],
-  providers: [Failovers, ManualFailover, FenceWait, LeaseKeeper, HealingService, LeaseRenewer, SharedInstances, SilentPools],
+  providers: [
+    Failovers,
+    ManualFailover,
+    FenceWait,
+    LatePools,
+    LeaseKeeper,
+    HealingService,
+    LeaseRenewer,
+    SharedInstances,
+    SilentPools,
+    VolumeSurrender,
+  ],
 })
 export class HealingModule {}

@@ -335,6 +335,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    InstanceAutostart,
     DiskMoments.token,
     BackupImportService,
     InstanceDeleteService,

@@ -5,7 +5,7 @@ import type { StoragePoolRecord } from '@incus/db/repositories/storage-pools.rep
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
-import { holdsVolumes, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import type { UsablePool } from '../volumes/usable-pool.js';
@@ -43,13 +43,19 @@ export class PoolMounts {
     const remote = Promise.all(pools.filter(isRemote).map((pool) => this.mount(pool)));
     for (const pool of pools) if (!isRemote(pool)) await this.mount(pool);
     await remote;
-    this.retryLater();
   }
 
-  /** Ends what runs in the background. Pools stay mounted: instances go on running. */
-  async stop(): Promise<void> {
+  /**
+   * Ends what runs in the background. Pools stay mounted, because instances keep running. When the host shuts down, its locks are
+   * released: other members would wait for them to expire, and sanlock would reset the host.
+   */
+  async stop({ host } = { host: false }): Promise<void> {
     clearTimeout(this.retry);
     this.retry = undefined;
+    for (const pool of host ? this.namesToSurrender : []) {
+      const { driver, spec } = this.usable(pool);
+      await driver.pools.unmount(spec).catch((error: unknown) => this.log.error({ err: error, pool }, 'could not release a storage pool'));
+    }
     this.known.unfollow();
     for (const driver of this.drivers.all) await driver.stop();
   }
@@ -60,6 +66,11 @@ export class PoolMounts {
 
   get namesWithVolumes(): readonly string[] {
     return [...this.known.byName().values()].filter(holdsVolumes).map(({ name }) => name);
+  }
+
+  /** The usable pools whose volumes no other member can take while this host has them. */
+  get namesToSurrender(): readonly string[] {
+    return [...this.known.byName().values()].filter((pool) => needsSurrender(pool) && this.isUsable(pool.name)).map(({ name }) => name);
   }
 
   /** Names of the drivers that some pool needs. */
@@ -162,19 +173,21 @@ export class PoolMounts {
     }
   }
 
-  private retryLater(): void {
+  /** Tries the unavailable pools again until all are mounted. */
+  retryUnavailable(onMounted: (pool: string) => void): void {
     if (this.unavailable.size === 0) return;
-    this.retry = setTimeout(() => void this.mountMissing(), RETRY_MS);
+    this.retry = setTimeout(() => void this.mountMissing(onMounted), RETRY_MS);
     this.retry.unref();
   }
 
-  private async mountMissing(): Promise<void> {
+  private async mountMissing(onMounted: (pool: string) => void): Promise<void> {
     const pools = this.known.byName();
     for (const name of [...this.unavailable.keys()]) {
       const pool = pools.get(name);
       if (pool === undefined) this.unavailable.delete(name);
       else await this.mount(pool);
+      if (this.isUsable(name)) onMounted(name);
     }
-    this.retryLater();
+    this.retryUnavailable(onMounted);
   }
 }

@@ -178,6 +178,7 @@ const dependents = [
     PoolMounts,
     PoolsReconciler,
     DaemonStorageService,
+    DaemonVolumes,
     ...dependents,
     ...ports,
   ],

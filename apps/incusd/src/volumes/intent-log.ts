@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -15,6 +16,9 @@ import { LocalStoreOf } from '../store.port.js';
  */
 @Injectable()
 export class IntentLog {
+  /** The recoveries that failed, in their order. */
+  private failed: { readonly noted: NotedIntent; readonly complete: (noted: NotedIntent) => Promise<void> }[] = [];
+
   constructor(
     @LocalStoreOf private readonly local: LocalStore,
     @Log private readonly log: Log,
@@ -62,9 +66,17 @@ export class IntentLog {
         this.local.clearVolumeIntent(noted, noted);
         this.log.info({ noted }, 'completed interrupted work');
       } catch (error) {
+        this.failed.push({ noted, complete });
         this.log.error({ err: error, noted }, 'could not clean up after an interruption; the next start retries it');
       }
     }
+  }
+
+  /** For a pool that was unavailable at the start. A restore that the next start undid would take all later writes with it. */
+  async recoverAgain(pool: string): Promise<void> {
+    const due = this.failed.filter(({ noted }) => noted.pool === pool);
+    this.failed = this.failed.filter(({ noted }) => noted.pool !== pool);
+    for (const { noted, complete } of due) await this.recover((one) => isDeepStrictEqual(one, noted), complete);
   }
 }
 

@@ -22,6 +22,9 @@ const STARTS_AT_ONCE = Math.max(4, 2 * availableParallelism());
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
 @Injectable()
 export class InstanceAutostart {
+  /** The instances whose start with the daemon has failed. */
+  private readonly failed = new Set<number>();
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
@@ -49,11 +52,21 @@ export class InstanceAutostart {
    * Runs in the background while the daemon already serves requests. Higher `boot.autostart.priority` starts first; equal priorities
    * start in parallel.
    */
-  async startAll(stopping: AbortSignal): Promise<void> {
+  startAll(stopping: AbortSignal): Promise<void> {
+    return this.startThose(() => true, stopping);
+  }
+
+  /** Repeats the failed starts that needed a pool which was unavailable until now. */
+  startWithPool(pool: string, stopping: AbortSignal): Promise<void> {
+    const usesPool = ({ expandedDevices }: InstanceRecord): boolean => Object.values(expandedDevices).some((one) => one['pool'] === pool);
+    return this.startThose((instance) => usesPool(instance) && this.failed.delete(instance.id), stopping);
+  }
+
+  private async startThose(isDue: (instance: InstanceRecord) => boolean, stopping: AbortSignal): Promise<void> {
     if (this.thisMember.isWitness) return;
     if (this.thisMember.isEvacuated) return;
     await this.moves.untilNotedSettled();
-    const waiting = this.own().filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance));
+    const waiting = this.own().filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance) && isDue(instance));
     for (const batch of startBatches(waiting)) {
       await atOnce(batch, STARTS_AT_ONCE, async (instance) => {
         if (!stopping.aborted) await this.startWithHost(instance, stopping);
@@ -67,6 +80,7 @@ export class InstanceAutostart {
       await this.power.startAgain(undefined, instance, stopping);
       this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id: instance.id } });
     } catch (error) {
+      this.failed.add(instance.id);
       this.log.error({ err: error, instance: instance.name, project: instance.project }, 'could not start instances automatically');
       this.warnings.report({ kind: 'autostartFailure', message: messageOf(error), entity: { type: 'instance', id: instance.id } });
     }

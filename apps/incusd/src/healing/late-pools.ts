@@ -1,0 +1,36 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { InstanceAutostart } from '../instances/startup/instance-autostart.js';
+import { Log } from '../log.js';
+import { HeldVolumes } from '../storage/held-volumes.js';
+import { PoolMounts } from '../storage/pool-mounts.js';
+import { IntentLog } from '../volumes/intent-log.js';
+import { SharedInstances } from './shared-instances.js';
+
+/** After a power cut, Ceph or a shared disk may be ready later than the daemon. This repeats the steps of the start that needed the pool. */
+@Injectable()
+export class LatePools {
+  constructor(
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(HeldVolumes) private readonly held: HeldVolumes,
+    @Inject(SharedInstances) private readonly shared: SharedInstances,
+    @Inject(InstanceAutostart) private readonly autostart: InstanceAutostart,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(stopping: AbortSignal): void {
+    this.mounts.retryUnavailable((pool) => {
+      this.catchUp(pool, stopping).catch((error: unknown) =>
+        this.log.error({ err: error, pool }, 'could not start the instances of a pool'),
+      );
+    });
+  }
+
+  private async catchUp(pool: string, stopping: AbortSignal): Promise<void> {
+    if (stopping.aborted) return;
+    await this.intents.recoverAgain(pool);
+    this.held.releaseAll();
+    await this.shared.follow();
+    await this.autostart.startWithPool(pool, stopping);
+  }
+}

@@ -1,0 +1,104 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { attachmentsOf } from '@incus/db/repositories/volume-attachments.js';
+import type { Store } from '@incus/db/store/store.js';
+import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { Settings } from '../config/settings.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { Log } from '../log.js';
+import { everyRound } from '../member/rounds.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { DaemonVolumes } from '../storage/daemon-storage-volumes.js';
+import { PoolMounts } from '../storage/pool-mounts.js';
+import { refOf } from '../storage/volume-names.js';
+import { VolumeTurns } from '../storage/volume-turns.js';
+import { StoreOf } from '../store.port.js';
+
+const ROUND_MS = 2_000;
+/** Volumes that are released or taken side by side. */
+const LANES = 4;
+
+/**
+ * A member that is cut off from its cluster still renews its locks on a shared disk, and nobody can break them. So it releases its
+ * volumes in such pools while its lease is expired, which has stopped their instances. Afterwards it takes those that are still its own.
+ */
+@Injectable()
+export class VolumeSurrender {
+  private readonly lease: MemberLease;
+  private hasSurrendered = false;
+  private endRounds = (): void => undefined;
+  /** IDs of volumes. One may wait long for its turn, which must not delay the others. */
+  private readonly underway = new Set<number>();
+  private readonly lanes = new KeyedTurns();
+  private isStopped = false;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Settings { paths }: Settings,
+    @Log private readonly log: Log,
+  ) {
+    this.lease = new MemberLease(paths.run, paths.sidecar);
+  }
+
+  start(): void {
+    this.endRounds = everyRound(
+      () => this.store.log,
+      ROUND_MS,
+      () => void this.round().catch((error: unknown) => this.log.error({ err: error }, 'could not list the locked volumes of this member')),
+    );
+  }
+
+  stop(): void {
+    this.endRounds();
+    this.isStopped = true;
+  }
+
+  private get isExpired(): boolean {
+    return this.lease.current?.state === 'expired';
+  }
+
+  private async round(): Promise<void> {
+    if (!this.hasSurrendered && !(this.thisMember.isClustered && this.isExpired)) return;
+    this.hasSurrendered &&= this.underway.size > 0;
+    for (const volume of this.mounts.namesToSurrender.flatMap((pool) => this.store.readNow((view) => listStorageVolumes(view, pool)))) {
+      if (volume.nodeId !== this.thisMember.id || this.underway.has(volume.id)) continue;
+      this.underway.add(volume.id);
+      void this.inTurn(volume)
+        .catch((error: unknown) =>
+          this.log.error({ err: error, pool: volume.pool, volume: volume.name }, 'could not release or take back a volume'),
+        )
+        .finally(() => this.underway.delete(volume.id));
+    }
+  }
+
+  private async inTurn(volume: StorageVolumeRecord): Promise<void> {
+    if (volume.type === 'custom') {
+      const isInUse = (): boolean =>
+        this.daemonVolumes.isExactly(volume) ||
+        this.store.readNow((view) => attachmentsOf(view, volume)).some(({ instance }) => this.runtime.isRunning(instance.id));
+      if (!isInUse()) await this.turns.run(volume, () => this.followLease(volume, isInUse), this.isExpired ? { urgent: 'attach' } : {});
+      return;
+    }
+    const id = this.store.readNow((view) => findInstance(view, volume.project, volume.name))?.id;
+    if (id !== undefined && !this.runtime.isRunning(id))
+      await this.runtime.exclusive(id, 'move', () => this.followLease(volume, () => this.runtime.isRunning(id)));
+  }
+
+  private followLease(volume: StorageVolumeRecord, isInUse: () => boolean): Promise<void> {
+    return this.lanes.run(String(volume.id % LANES), async () => {
+      if (this.isStopped || isInUse() || this.store.readNow((view) => findVolumeById(view, volume.id))?.nodeId !== this.thisMember.id)
+        return;
+      const { driver, spec } = this.mounts.usable(volume.pool);
+      if (!this.isExpired) return driver.volumes.activate(spec, refOf(volume));
+      this.hasSurrendered = true;
+      await driver.volumes.surrender?.(spec, refOf(volume));
+    });
+  }
+}

@@ -1,0 +1,53 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { IntentLog } from '../../volumes/intent-log.js';
+import { InterruptedChanges } from '../startup/interrupted-changes.js';
+
+let slice: DaemonSlice;
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  mkdirSync(join(slice.dir, 'common'));
+  await slice.ok('POST', '/1.0/storage-pools', {
+    name: 'shared',
+    driver: 'dir',
+    config: { source: join(slice.dir, 'common'), 'dir.shared': 'true' },
+  });
+  await slice.ok('PUT', '/1.0/profiles/default', { devices: { root: { type: 'disk', path: '/', pool: 'shared' } } });
+});
+afterAll(() => slice.dispose());
+
+const outcome = async (method: 'POST' | 'PUT', path: string, body: object): Promise<string> =>
+  slice.outcome(await slice.ask(method, `/1.0/instances${path}`, body));
+const notes = (): string[] => slice.local.volumeIntents().map(({ kind }) => kind);
+
+/** @returns How to mend the pool. */
+async function restoreWithoutEnd(name: string): Promise<() => void> {
+  expect([
+    await outcome('POST', '', { name, source: { type: 'none' } }),
+    await outcome('POST', `/${name}/snapshots`, { name: 's' }),
+  ]).toEqual(['', '']);
+  const finish = jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValue(new Fault('internal', 'No space'));
+  await outcome('PUT', `/${name}`, { restore: 's' });
+  expect(notes()).toEqual(['restore']);
+  return () => finish.mockRestore();
+}
+
+test('an instance on a shared pool does not start while a different member would undo its restore', async () => {
+  const mend = await restoreWithoutEnd('c1');
+  expect(await outcome('PUT', '/c1/state', { action: 'start' })).toContain('No space');
+  mend();
+  expect([await outcome('PUT', '/c1/state', { action: 'start' }), notes()]).toEqual(['', []]);
+});
+
+test('a recovery that failed at the start is repeated when its pool is mounted', async () => {
+  const mend = await restoreWithoutEnd('c2');
+  await slice.get(InterruptedChanges).settleVolumes();
+  mend();
+  await slice.get(IntentLog).recoverAgain('other');
+  expect(notes()).toEqual(['restore']);
+  await slice.get(IntentLog).recoverAgain('shared');
+  expect(notes()).toEqual([]);
+});
