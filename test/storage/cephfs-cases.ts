@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { mkdir, readFile, truncate, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
+import { start } from '@incus/drivers/host/process.js';
+import { ContentChanges } from '@incus/drivers/storage/cephfs/content-changes.js';
+import { MountedPools } from '@incus/drivers/storage/cephfs/mounted-pools.js';
 import type { PoolSpec, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, KINDS, makeDriver, never, refOf } from './bed.js';
@@ -31,6 +35,8 @@ export const CEPHFS_CASES: readonly Case[] = [
   { name: 'a pool of stock Incus is used in place and given back', run: stockPool },
   { name: 'members see the same volumes, and the last one empties the pool', run: members },
   { name: "the member that gets a volume's row rolls back the restore of a lost member", run: lostMember },
+  { name: 'a rollback waits for the running step of a member that is cut off, and stops its later steps', run: cutOffMember },
+  { name: 'a new volume is in Ceph when its creation ends', run: flushed },
   { name: 'foreign: a directory with files becomes no pool, and files beside the volumes stay', run: foreignFiles },
   ...[...CASES, ...FOREIGN_CASES, ...CONTENT_CASES].filter(({ name }) => COMMON.test(name)),
   { name: 'a missing file system is created on request', run: createsFileSystem },
@@ -196,6 +202,32 @@ async function lostMember(bed: Bed): Promise<void> {
   assert.deepEqual([await bed.read(volume), snapEntries(bed, volume), quotaOf(bed.pathOf(volume))], ['new', ['s'], 8 * MIB]);
   await driver.pools.delete(second);
   await bed.restart({ reboot: false, isKilled: true });
+}
+
+async function cutOffMember(bed: Bed): Promise<void> {
+  const volume = await withSnapshot(bed, await bed.custom('default_v'));
+  const [driver, second] = [await makeDriver('cephfs', bed.place.sidecar), asMember(bed, '2', () => false)];
+  await driver.pools.create(second);
+  const changes = new ContentChanges(new MountedPools(ignore), bed.place.sidecar, ignore);
+  const restore = changes.replace(bed.pool, volume, async ({ files, mirror }) => {
+    const step = await start(files.guard(['sh', '-c', 'echo begun; cat >"$0"', bed.pathOf(volume, 'note')]));
+    step.stderr.resume();
+    await once(step.stdout, 'data');
+    await assert.rejects(driver.volumes.activate(second, volume), /is being replaced/).finally(() => step.stdin.end('mixture'));
+    await step.exited;
+    await driver.volumes.activate(second, volume);
+    await mirror(bed.pathOf(volume, '.snap/s'), never);
+  });
+  await assert.rejects(restore, /by a different process or member/);
+  assert.deepEqual([await bed.read(volume), snapEntries(bed, volume), readdirSync(join(bed.pool.path, '.changes'))], ['new', ['s'], []]);
+  await driver.pools.delete(second);
+}
+
+async function flushed(bed: Bed): Promise<void> {
+  const volume = custom('default_v');
+  await bed.driver.volumes.create(bed.pool, volume, never, (directory) => writeFile(join(directory, 'note'), 'kept'));
+  const object = `${statSync(bed.pathOf(volume, 'note')).ino.toString(16)}.00000000`;
+  assert.equal(ask('rados', '--pool=suite-data', 'get', object, '-'), 'kept');
 }
 
 async function foreignFiles(bed: Bed): Promise<void> {

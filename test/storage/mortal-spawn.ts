@@ -19,7 +19,7 @@ const LOOKING = /^(list|get|version|ls|info|status|children|diff|du|snap ls|lock
 const CHANGING = new Set([
   ...['btrfs', 'zfs', 'zpool', 'lvcreate', 'lvremove', 'lvrename', 'lvchange', 'lvextend', 'lvreduce', 'mkfs.ext4', 'resize2fs', 'tune2fs'],
   ...['mkdir', 'rmdir', 'install', 'mv', 'ln', 'setfattr', 'rbd', 'rados'],
-  ...['mount', 'umount', 'sync', 'cp', 'rm', 'tar', 'chattr', 'incus-sidecar', 'blkdiscard'],
+  ...['mount', 'umount', 'sync', 'cp', 'rm', 'tar', 'chattr', 'incus-sidecar', 'blkdiscard', 'flock'],
 ]);
 
 export function spawn(program: string, argv: readonly string[], options: SpawnOptions): ChildProcess {

@@ -155,3 +155,9 @@ describe('refused', () => {
     expect(() => policy.admit(entry('etc/passwd'), 'rootfs')).toThrow('below a link');
   });
 });
+
+test.each(['.', 'inner'])('the directory %j loses the attributes that configure CephFS', (name) => {
+  const xattrs = new Map(['ceph.dir.layout.pool', 'user.note'].map((key) => [key, Buffer.from('x')]));
+  const entries = new ArchivePolicy(LIMITS).admit(entry(name, 'directory', { xattrs }), 'custom');
+  expect(entries.flatMap((one) => [...one.xattrs.keys()])).toEqual(['user.note']);
+});

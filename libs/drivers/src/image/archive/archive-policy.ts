@@ -56,6 +56,9 @@ function belongsToMachine({ kind, linkName }: TarEntry, name: string): boolean {
   return kind === 'symlink' && name === SETTINGS_LINK && SETTINGS.test(linkName);
 }
 
+const plainAttributes = ({ xattrs }: TarEntry): TarEntry['xattrs'] =>
+  xattrs.size === 0 ? xattrs : new Map([...xattrs].filter(([name]) => !name.startsWith('ceph.')));
+
 const directoryFor = (entry: TarEntry, name: string): TarEntry => ({
   ...entry,
   kind: 'directory',
@@ -85,6 +88,7 @@ const directoryFor = (entry: TarEntry, name: string): TarEntry => ({
  * 5. Outside the root file system only `metadata.yaml`, `templates`, `config.json` and the disk of a VM are taken, the second as
  *    a directory of plain files, the others as files: the daemon reads them on the host. A backup of a VM also brings
  *    the settings of its firmware with a link to them, its saved state and the keys of its agent and its TPM, all as plain files.
+ * 6. Extended attributes named `ceph.*` are left out. On CephFS they set quotas, the OSD pool of the data and the metadata server.
  */
 export class ArchivePolicy {
   /** All three hold names relative to the volume. */
@@ -116,7 +120,7 @@ export class ArchivePolicy {
     }
     const implied = [...parentsOf(name)].filter((parent) => !this.directories.has(inVolume(parent)));
     this.remember(entry, inVolume(name), inVolume(linkName));
-    return [...implied.map((parent) => directoryFor(entry, parent)), { ...entry, name, linkName }];
+    return [...implied.map((parent) => directoryFor(entry, parent)), { ...entry, name, linkName, xattrs: plainAttributes(entry) }];
   }
 
   private count(entry: TarEntry): void {
@@ -129,7 +133,7 @@ export class ArchivePolicy {
   private admitRoot(entry: TarEntry, area: ArchiveArea): TarEntry[] {
     if (entry.kind !== 'directory') throw unsafe(entry.name, 'is not a directory');
     // The volume's own directory has the mode the daemon gives it; that of the root file system is the image's.
-    return area === 'volume' || area === 'machine' ? [] : [{ ...entry, name: '.' }];
+    return area === 'volume' || area === 'machine' ? [] : [{ ...entry, name: '.', xattrs: plainAttributes(entry) }];
   }
 
   private check(entry: TarEntry, name: string, linkName: string): void {

@@ -1,5 +1,7 @@
+import { conflict } from '@incus/base/fault.js';
 import type { ProcessResult } from '../../host/process.js';
 import { type Argv, isMissing, outputOf, runBounded } from './bounded-programs.js';
+import { type Guard, REFUSED } from './change-guard.js';
 import type { Liveness } from './liveness.js';
 
 const STEP_MS = 60_000;
@@ -18,7 +20,13 @@ export class CephfsFiles {
   constructor(
     readonly liveness: Liveness,
     private readonly stopped: AbortSignal,
+    readonly guard: Guard = (argv) => argv,
   ) {}
+
+  /** The same files, for the steps of a change. These throw a Fault `conflict` when the guard refuses them. */
+  guarded(guard: Guard): CephfsFiles {
+    return new CephfsFiles(this.liveness, this.stopped, guard);
+  }
 
   async exists(path: string): Promise<boolean> {
     return (await this.ifPresent(['stat', '--format=%i', '--', path])) !== undefined;
@@ -55,8 +63,8 @@ export class CephfsFiles {
   }
 
   /** Safe to repeat. */
-  async removeFile(path: string): Promise<void> {
-    outputOf(await this.run(['rm', '--force', '--', path]));
+  async removeFile(...paths: readonly string[]): Promise<void> {
+    outputOf(await this.run(['rm', '--force', '--', ...paths]));
   }
 
   async move(from: string, to: string): Promise<void> {
@@ -102,10 +110,14 @@ export class CephfsFiles {
     return { used: (blocks - free) * size, total: blocks * size };
   }
 
+  /** Waits until Ceph has all that this member has written to the pool. */
+  flush(path: string): Promise<void> {
+    return this.runLong(['sync', '--file-system', '--', path]);
+  }
+
   /** Runs a program that copies, removes or flushes a tree. */
   async runLong(argv: Argv, signal?: AbortSignal): Promise<void> {
-    await this.liveness.require();
-    outputOf(await runBounded(argv, LONG_MS, signal === undefined ? this.stopped : AbortSignal.any([signal, this.stopped])));
+    outputOf(await this.run(argv, LONG_MS, signal === undefined ? this.stopped : AbortSignal.any([signal, this.stopped])));
   }
 
   private async glance(argv: Argv): Promise<string> {
@@ -124,9 +136,11 @@ export class CephfsFiles {
     return isMissing(result) ? undefined : outputOf(result);
   }
 
-  private async run(argv: Argv): Promise<ProcessResult> {
+  private async run(argv: Argv, limitMs = STEP_MS, signal?: AbortSignal): Promise<ProcessResult> {
     await this.liveness.require();
-    return runBounded(argv, STEP_MS);
+    const result = await runBounded(this.guard(argv), limitMs, signal);
+    if (result.exitCode !== REFUSED) return result;
+    throw conflict('The content of the volume is being replaced by a different process or member. Try again afterwards');
   }
 }
 

@@ -10,7 +10,7 @@ import { MEMBERS, snapshotPath, sourcePath, volumePath } from '../layout/volume-
 
 export const DRIVER_NAME = 'cephfs';
 export const CONTENT = ['custom', 'custom-snapshots'] as const;
-/** Has a note for each volume whose name or content is being changed. */
+/** Has a note for each volume whose name or content is being changed, and the lock file of each change of content. */
 export const NOTES = '.changes';
 
 /** The directory that only this member uses. */

@@ -93,9 +93,11 @@ export class CephfsPools implements Pools {
 
   async release(pool: PoolSpec): Promise<void> {
     const files = await this.parts.pools.files(pool);
-    for (const diskName of await files.names(join(pool.path, NOTES))) await this.parts.changes.finish(pool, { type: 'custom', diskName });
-    for (const diskName of await files.directories(join(pool.path, 'custom-snapshots')))
-      await pruneLinks(files, pool, { type: 'custom', diskName });
+    await this.parts.changes.finishAll(pool);
+    for (const diskName of await files.directories(join(pool.path, 'custom-snapshots'))) {
+      const volume = { type: 'custom', diskName } as const;
+      if (pool.sharing?.isElsewhere(volume) !== true) await pruneLinks(files, pool, volume);
+    }
     await this.leave(pool, []);
   }
 

@@ -8,6 +8,7 @@ import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
 import { contentPath, requireSnapshotName, requireSupported, snapDirectory } from './cephfs-layout.js';
 import type { CephfsParts } from './cephfs-parts.js';
+import type { Change } from './content-changes.js';
 import { removeSnapshot, requireFreeSnapshot, takeSnapshot, withLink } from './snapshot-links.js';
 
 /** Volumes travel by rsync. The receiver takes each snapshot when its files have arrived. */
@@ -43,9 +44,9 @@ export class CephfsTransfers implements Transfers {
     requireSupported(volume);
     order.snapshots.forEach(requireSnapshotName);
     if (order.refresh) return this.refresh(pool, volume, order);
-    await this.parts.trees.createVolume(pool, volume, order, async (staged, limit) => {
+    await this.parts.trees.createVolume(pool, volume, order, async (staged, limit, files) => {
       await limit();
-      await this.receiveAll(pool, volume, { path: staged, names: order.snapshots }, order);
+      await this.receiveAll(pool, volume, { path: staged, files, names: order.snapshots }, order);
     });
   }
 
@@ -58,11 +59,11 @@ export class CephfsTransfers implements Transfers {
     const snapshots = order.snapshots.map((snapshot) => ({ ...volume, snapshot }));
     for (const snapshot of snapshots) await requireFreeSnapshot(files, pool, snapshot);
     await Undo.run((undo) =>
-      changes.replace(pool, volume, async ({ path, prefix }) => {
+      changes.replace(pool, volume, async ({ path, prefix, files: own }) => {
         await servers.end(path);
-        await this.receiveAll(pool, volume, { path, names: snapshots.map((_snapshot, index) => `${prefix}${index}`) }, order);
+        await this.receiveAll(pool, volume, { path, files: own, names: snapshots.map((_snapshot, index) => `${prefix}${index}`) }, order);
         for (const [index, snapshot] of snapshots.entries()) {
-          await withLink(files, pool, snapshot, (target) => files.move(join(snapDirectory(path), `${prefix}${index}`), target));
+          await withLink(files, pool, snapshot, (target) => own.move(join(snapDirectory(path), `${prefix}${index}`), target));
           undo.add('remove a snapshot', () => removeSnapshot(files, pool, snapshot));
         }
       }),
@@ -72,17 +73,17 @@ export class CephfsTransfers implements Transfers {
   private async receiveAll(
     pool: PoolSpec,
     volume: VolumeSpec,
-    { path, names }: { readonly path: string; readonly names: readonly string[] },
+    { path, files, names }: Pick<Change, 'path' | 'files'> & { readonly names: readonly string[] },
     { channel, type, signal, onProgress, twice }: ReceiveOrder,
   ): Promise<void> {
-    const { pools, check, sidecar } = this.parts;
+    const { check, sidecar } = this.parts;
     const receive = async (): Promise<void> => {
-      await receiveByRsync(sidecar, path, channel, { features: type.features, signal, onProgress });
+      await receiveByRsync(sidecar, path, channel, { features: type.features, signal, onProgress }, files.guard);
       await check.admit(pool, volume, path, 'outside');
     };
     for (const name of names) {
       await receive();
-      await takeSnapshot(await pools.files(pool), path, name);
+      await takeSnapshot(files, path, name);
     }
     for (let pass = 0; pass < (twice ? 2 : 1); pass++) await receive();
   }

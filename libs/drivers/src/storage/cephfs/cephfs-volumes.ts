@@ -56,7 +56,7 @@ export class CephfsVolumes implements Volumes {
       await limit();
       if (fill === undefined) return;
       await this.parts.check.fill(pool, volume, staged, fileDisk(staged), fill);
-      // The quota is an extended attribute, which an archive can bring.
+      // The quota is an extended attribute, which a backup in a repository can bring.
       await limit();
     });
   }

@@ -7,6 +7,7 @@ import { type OnProblem, reporting } from '../programs/programs.js';
 import { writingOnlyIn } from '../transport/enclosure.js';
 import type { CephfsFiles } from './cephfs-files.js';
 import { NOTES, snapDirectory } from './cephfs-layout.js';
+import { guardBy } from './change-guard.js';
 import type { MountedPools } from './mounted-pools.js';
 import { cephSnapshots, takeSnapshot } from './snapshot-links.js';
 
@@ -24,6 +25,8 @@ interface Note {
 /** A volume whose former content is safe. */
 export interface Change {
   readonly path: string;
+  /** For every step that writes to the volume. */
+  readonly files: CephfsFiles;
   /** For the names of temporary snapshots, which go when the change ends. */
   readonly prefix: string;
   /** Gives the volume the content of a tree that no other process changes. */
@@ -40,6 +43,9 @@ const MIRROR = [
  * Changes of a volume that take several steps. The snapshots of CephFS belong to their directory, so new content cannot come as a new
  * directory. It is written in place, after a temporary snapshot of the former content. The note of the change is in the pool: after a
  * crash, the member that has the volume's row rolls an incomplete change back, and no member uses the volume until then.
+ *
+ * The former holder may only be cut off from its cluster, and the `rsync` of a killed daemon keeps running. So each step runs under a lock
+ * and only while the note is unchanged, and a rollback begins by writing its own member into the note.
  */
 export class ContentChanges {
   /** Paths of the volumes that this process is changing. */
@@ -75,12 +81,12 @@ export class ContentChanges {
 
   /** The former content then waits for {@link finish} or {@link undo}. A failure brings it back. */
   replace(pool: PoolSpec, volume: VolumeRef, work: (change: Change) => Promise<void>): Promise<void> {
-    return this.change(pool, volume, work, (files, note) => writeNote(files, pool, volume, { ...note, state: 'changed' }));
+    return this.change(pool, volume, work, (files, note) => replaceNote(files, pool, volume, note, { ...note, state: 'changed' }));
   }
 
   /** As {@link replace}, but the former content always comes back. */
   borrow(pool: PoolSpec, volume: VolumeRef, work: (change: Change) => Promise<void>): Promise<void> {
-    return this.change(pool, volume, work, (files) => this.settle(files, pool, volume, 'undo'));
+    return this.change(pool, volume, work, (files, note) => this.conclude(files, pool, volume, note, 'undo'));
   }
 
   /** @throws Fault `conflict` while the volume's content is a mixture */
@@ -104,7 +110,14 @@ export class ContentChanges {
   async forget(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const files = await this.pools.files(pool);
     const note = await readNote(files, pool, volume);
-    if (note !== undefined && (note.state !== 'naming' || isOurs(pool, volume, note))) await files.removeFile(notePath(pool, volume));
+    if (note !== undefined && (note.state !== 'naming' || isOurs(pool, volume, note)))
+      await files.removeFile(notePath(pool, volume), lockPath(pool, note));
+  }
+
+  /** Ends all changes that are this member's. */
+  async finishAll(pool: PoolSpec): Promise<void> {
+    for (const diskName of await (await this.pools.files(pool)).names(join(pool.path, NOTES)))
+      if (!TEMPORARY_NAME.test(diskName)) await this.finish(pool, { type: 'custom', diskName });
   }
 
   /** The snapshots of the volume's directory, without the temporary ones. */
@@ -131,11 +144,17 @@ export class ContentChanges {
       const note: Note = { member: pool.member ?? '', state: 'changing', former: temporaryName(), bytes: await files.quotaOf(path) };
       if (!(await files.addLink(notePath(pool, volume), JSON.stringify(note)))) throw busy(volume);
       try {
-        await takeSnapshot(files, path, note.former);
-        await work({ path, prefix: `${note.former}-`, mirror: (tree, signal) => this.mirror(files, { tree, path, note }, signal) });
-        await files.runLong(['sync', '--file-system', '--', path]);
+        const own = whileNoted(files, pool, volume, note);
+        await takeSnapshot(own, path, note.former);
+        await work({
+          path,
+          files: own,
+          prefix: `${note.former}-`,
+          mirror: (tree, signal) => this.mirror(own, { tree, path, note }, signal),
+        });
+        await own.flush(path);
       } catch (error) {
-        await reporting(this.onProblem, `Failed to roll back "${path}"`, () => this.settle(files, pool, volume, 'undo'));
+        await reporting(this.onProblem, `Failed to roll back "${path}"`, () => this.conclude(files, pool, volume, note, 'undo'));
         throw error;
       }
       await end(files, note);
@@ -146,15 +165,22 @@ export class ContentChanges {
   private async settle(files: CephfsFiles, pool: PoolSpec, volume: VolumeRef, wanted: 'finish' | 'undo'): Promise<void> {
     const note = await readNote(files, pool, volume);
     if (note === undefined || !isOurs(pool, volume, note)) return;
-    const path = volumePath(pool, volume);
+    if (note.state === 'naming') await files.removeFile(notePath(pool, volume));
+    else await this.conclude(files, pool, volume, note, wanted);
+  }
+
+  /** @throws Fault `conflict` while a step of the change still runs, and when a different member has taken the change over */
+  private async conclude(files: CephfsFiles, pool: PoolSpec, volume: VolumeRef, found: Note, wanted: 'finish' | 'undo'): Promise<void> {
+    const note: Note = { ...found, member: pool.member ?? '', state: wanted === 'undo' ? 'changing' : found.state };
+    await replaceNote(files, pool, volume, found, note);
+    const [own, path] = [whileNoted(files, pool, volume, note), volumePath(pool, volume)];
     const temporary = (await cephSnapshots(files, pool, volume)).filter((name) => name.startsWith(note.former));
-    if (temporary.includes(note.former) && (note.state === 'changing' || wanted === 'undo')) {
-      if (note.state !== 'changing') await writeNote(files, pool, volume, { ...note, state: 'changing' });
-      await this.mirror(files, { tree: join(snapDirectory(path), note.former), path, note });
-      await files.runLong(['sync', '--file-system', '--', path]);
+    if (temporary.includes(note.former) && note.state === 'changing') {
+      await this.mirror(own, { tree: join(snapDirectory(path), note.former), path, note });
+      await own.flush(path);
     }
-    for (const name of temporary) await files.removeDirectory(join(snapDirectory(path), name));
-    await files.removeFile(notePath(pool, volume));
+    for (const name of temporary) await own.removeDirectory(join(snapDirectory(path), name));
+    await own.removeFile(notePath(pool, volume), lockPath(pool, note));
   }
 
   /** The quota is lifted during the copy: Ceph counts removed files for some seconds more, and a file is written beside its old version. */
@@ -176,9 +202,12 @@ export class ContentChanges {
   }
 }
 
+const TEMPORARY_NAME = /^incus-former-[0-9a-f]+$/;
 const temporaryName = (): string => `incus-former-${randomBytes(8).toString('hex')}`;
 
 const notePath = (pool: PoolSpec, volume: VolumeRef): string => join(pool.path, NOTES, volume.diskName);
+
+const lockPath = (pool: PoolSpec, { former }: Note): string => join(pool.path, NOTES, former);
 
 const busy = ({ diskName }: VolumeRef): Fault => conflict(`The content of volume "${diskName}" is being replaced. Try again afterwards`);
 
@@ -191,5 +220,8 @@ async function readNote(files: CephfsFiles, pool: PoolSpec, volume: VolumeRef): 
   return text === undefined ? undefined : (JSON.parse(text) as Note);
 }
 
-const writeNote = (files: CephfsFiles, pool: PoolSpec, volume: VolumeRef, note: Note): Promise<void> =>
-  files.setLink(notePath(pool, volume), JSON.stringify(note));
+const whileNoted = (files: CephfsFiles, pool: PoolSpec, volume: VolumeRef, note: Note): CephfsFiles =>
+  files.guarded(guardBy(lockPath(pool, note), notePath(pool, volume), JSON.stringify(note)));
+
+const replaceNote = (files: CephfsFiles, pool: PoolSpec, volume: VolumeRef, before: Note, after: Note): Promise<void> =>
+  whileNoted(files, pool, volume, before).setLink(notePath(pool, volume), JSON.stringify(after));

@@ -20,7 +20,7 @@ export class NewTrees {
   ) {}
 
   /**
-   * Creates a whole volume or none. `build` gets an empty directory with the volume's owner and mode.
+   * Creates a whole volume or none, and flushes it: a move deletes its source next. `build` gets an empty directory with the volume's owner and mode.
    * @param snapshots The names of those that `build` takes.
    */
   async createVolume(
@@ -37,11 +37,16 @@ export class NewTrees {
       await files.ensureDirectory(staged, initialOwner(volume));
       const bytes = sizeOf(volume.config);
       await build(staged, async () => (bytes === undefined ? undefined : files.setQuota(staged, bytes)), files);
+      await files.flush(staged);
       signal.throwIfAborted();
       await this.changes.naming(pool, volume, async (path) => {
         try {
           for (const snapshot of snapshots) await addLink(files, pool, { ...volume, snapshot });
           await files.move(staged, path);
+          await files.flush(path).catch(async (error: unknown) => {
+            await staging.discard(path);
+            throw error;
+          });
         } catch (error) {
           await pruneLinks(files, pool, volume);
           throw error;

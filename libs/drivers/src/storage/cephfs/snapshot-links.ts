@@ -75,6 +75,6 @@ export async function moveLinks(files: CephfsFiles, pool: PoolSpec, from: Volume
 
 /** CephFS does not wait for the data that this member has cached. */
 export async function takeSnapshot(files: CephfsFiles, tree: string, name: string): Promise<void> {
-  await files.runLong(['sync', '--file-system', '--', tree]);
+  await files.flush(tree);
   await files.makeDirectory(join(snapDirectory(tree), name));
 }

@@ -4,6 +4,7 @@ import { type RunningProcess, start, startControlled } from '../../host/process.
 import type { Channel } from './channel.js';
 import { readingOnly, writingOnlyIn } from './enclosure.js';
 import { lastWords, pump } from './pump.js';
+import type { Command } from './stream-programs.js';
 
 /** What both sides of an rsync agree on beforehand, in Incus' words. */
 export type RsyncFeature = 'xattrs' | 'delete' | 'compress' | 'bidirectional';
@@ -83,24 +84,30 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
 /**
  * Receives into a directory what an rsync at the other end of the channel sends. The sender decides what is written,
  * and root writes it: so the program can write nowhere else.
+ * @param wrap Puts a program in front, such as one that holds a lock.
  */
-export async function receiveByRsync(sidecar: string, target: string, channel: Channel, options: RsyncOptions): Promise<void> {
-  const program = await start(
-    writingOnlyIn(sidecar, target, [
-      'rsync',
-      '--server',
-      '-vlogDtpre.iLsfx',
-      '--numeric-ids',
-      '--devices',
-      '--partial',
-      '--sparse',
-      // Times are compared to the nanosecond.
-      '--modify-window=-1',
-      ...featureArguments(options),
-      '.',
-      `${target}/`,
-    ]),
-  );
+export async function receiveByRsync(
+  sidecar: string,
+  target: string,
+  channel: Channel,
+  options: RsyncOptions,
+  wrap = (command: Command): Command => command,
+): Promise<void> {
+  const command = writingOnlyIn(sidecar, target, [
+    'rsync',
+    '--server',
+    '-vlogDtpre.iLsfx',
+    '--numeric-ids',
+    '--devices',
+    '--partial',
+    '--sparse',
+    // Times are compared to the nanosecond.
+    '--modify-window=-1',
+    ...featureArguments(options),
+    '.',
+    `${target}/`,
+  ]);
+  const program = await start(wrap(command));
   const status = await converse(program, { from: program.stdout, to: program.stdin }, channel, options);
   if (status.code === 0 || (status.code === VANISHED && options.allowVanished === true)) return;
   if (status.said.includes('No space left on device')) throw new Fault('internal', 'Failed to receive: run out of disk space', status);
