@@ -65,10 +65,10 @@ export function takeoverInMachine(source, kinds, modules, match) {
   const stock = source === 'lxd' ? stockLxd(cache) : stockIncus(cache);
   if (stock === undefined) throw new Error(`There is no ${source} for this machine`);
   const killAt = STEPS.filter((step) => new RegExp(match).test(step)).join(' ');
-  if (kinds.includes('ceph'))
-    return inMachine('takeover-ceph.sh', '', {
+  if (kinds.some((kind) => kind.startsWith('ceph')))
+    return inMachine('takeover-ceph.sh', `KILL_AT='${killAt}'`, {
       ...LEAN,
-      modules: [...modules, 'bridge', 'veth', 'overlay'],
+      modules: ['rbd', 'ceph', 'bridge', 'veth', 'overlay'],
       folders: { stock: join(cache, 'stock-incus') },
     });
   if (kinds.includes('lvmcluster'))

@@ -15,6 +15,7 @@ import { readSource, type SourceServer } from './host/source-server.js';
 
 import { convert } from './database/convert.js';
 import { overlayNetworks } from '@incus/db/takeover/ovn-networks.js';
+import { remotePoolFindings } from '@incus/db/takeover/remote-pools.js';
 import { close, nodeOf, type TakeoverSite } from './site.js';
 
 /** Finds what the takeover would change, and what blocks it. Changes nothing. */
@@ -41,6 +42,7 @@ export async function dryRun(
         ...(own === undefined ? [] : ownFindings(own)),
         ...(await overlayFindings(global, local)),
         ...(await inspect(file, source, paths, site.drivers, nodeId)),
+        ...(source.isClustered ? remotePoolFindings(global, local) : []),
         ...clonedSnapshots(trees, global),
         ...shiftedInCeph(trees, global),
         ...(await ownerFindings(trees, paths.sidecar)),

@@ -3,6 +3,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listInstances } from '@incus/db/repositories/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
@@ -39,9 +40,9 @@ export async function idmapFindings(view: View, pool: PoolSpec, version: string,
 
 /** What a file system that is not mounted lacks for idmapped mounts. @param zfs Version of its module. */
 export function missingVersions(fileSystem: string, kernel: string, zfs: string): string[] {
-  const minor = fileSystem === 'btrfs' ? 15 : 12;
+  const [major, minor] = fileSystem === 'cephfs' ? [6, 7] : [5, fileSystem === 'btrfs' ? 15 : 12];
   return [
-    ...(isAtLeast(kernel, 5, minor) ? [] : [`Linux 5.${minor}`]),
+    ...(isAtLeast(kernel, major, minor) ? [] : [`Linux ${major}.${minor}`]),
     ...(fileSystem !== 'zfs' || isAtLeast(zfs, 2, 2) ? [] : ['ZFS 2.2']),
   ];
 }
@@ -61,8 +62,12 @@ function mappedVolumes(view: View, pool: string, nodeId: number): StorageVolumeR
       if (device['pool'] === pool)
         used.add(`custom/${effectiveProject(view, project, 'storage.volumes')}/${device['source']?.split('/')[0]}`);
   }
+  const isRemote = remoteDriverOf(view, pool) !== undefined;
   return listStorageVolumes(view, pool).filter(
     ({ type, project, name, contentType, config, nodeId: owner = nodeId }) =>
-      owner === nodeId && used.has(`${type}/${project}/${name}`) && contentType === 'filesystem' && !isTrue(config['security.unmapped']),
+      (isRemote || owner === nodeId) &&
+      used.has(`${type}/${project}/${name}`) &&
+      contentType === 'filesystem' &&
+      !isTrue(config['security.unmapped']),
   );
 }

@@ -31,7 +31,7 @@ import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.j
 import { bucketFindings } from './minio-buckets.js';
 
 /** Storage drivers whose pools were taken over from a real server, and given back, in a test. */
-const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm', 'lvmcluster', 'ceph', 'cephobject']);
+const TAKEN_OVER: ReadonlySet<string> = new Set(['dir', 'btrfs', 'zfs', 'lvm', 'lvmcluster', 'ceph', 'cephfs', 'cephobject']);
 
 /**
  * Finds obstacles with the code that validates requests, so that a feature stops being an obstacle as soon as the daemon has it.

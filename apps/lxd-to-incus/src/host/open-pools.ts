@@ -15,6 +15,7 @@ import { refOf } from '@incus/incusd-app/storage/volume-names.js';
 import type { UsablePool } from '@incus/incusd-app/volumes/usable-pool.js';
 import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
 import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
+import { addPlaceholder } from './lxd-placeholder.js';
 
 /** The pools of this server while no daemon runs. */
 export interface OpenPools {
@@ -53,6 +54,7 @@ async function poolsIn(file: string, paths: Paths, drivers: StorageDrivers, node
 export async function openPools(file: string, paths: Paths, drivers: StorageDrivers, nodeId: number): Promise<OpenPools> {
   const pools = new Map<string, UsablePool>();
   for (const pool of await poolsIn(file, paths, drivers, nodeId)) {
+    if (pool.spec.driver === 'ceph') await addPlaceholder(pool.spec);
     await pool.driver.pools.mount(pool.spec);
     openFolders(pool.spec.path);
     pools.set(pool.spec.name, pool);

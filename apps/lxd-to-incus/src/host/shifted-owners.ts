@@ -1,11 +1,12 @@
 import { availableParallelism } from 'node:os';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { run } from '@incus/drivers/host/process.js';
-import type { PoolSpec, SnapshotRef } from '@incus/drivers/storage/contract/specs.js';
+import type { PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { snapshotPath, volumePath } from '@incus/drivers/storage/layout/volume-layout.js';
 import { diskName } from '@incus/incusd-app/storage/volume-names.js';
@@ -22,10 +23,12 @@ import {
 /** A tree whose files belong to ids of the host, because the source had no idmapped mounts. */
 export interface ShiftedTree {
   readonly path: string;
-  /** As `incus-sidecar shift` takes them. */
+  /** As `incus-sidecar shift` takes them. None: an RBD snapshot that is only taken again. */
   readonly ranges: readonly string[];
   /** A snapshot, which is read-only. */
   readonly snapshot?: SnapshotRef & { readonly pool: string };
+  /** In a remote pool: the volume, which this member has to hold. */
+  readonly remote?: VolumeRef & { readonly pool: string };
   /** The source's row that has its id map. */
   readonly row?: IdMapRow;
   /** The source will not shift it again: it only does that to volumes in use, and would fail at a file that we could not change. */
@@ -68,10 +71,17 @@ export function shiftedTrees(source: SourceDatabase, nodeId: number, pools: stri
     });
     const row =
       volume.instanceId === null ? ({ of: 'volume', id: volume.id } as const) : ({ of: 'instance', id: volume.instanceId } as const);
-    const trees = [{ path: volumePath(spec, ref), ranges: rangesOf(volume.idmap), row }, ...snapshots];
-    return trees.filter(({ ranges }) => ranges.length > 0);
+    // The source copies RBD snapshots as differences, which needs them in their order. So those after a changed one are taken again, too.
+    const first = volume.driver === 'ceph' ? snapshots.findIndex(hasRanges) : -1;
+    const trees = [
+      ...[{ path: volumePath(spec, ref), ranges: rangesOf(volume.idmap), row }].filter(hasRanges),
+      ...(first < 0 ? snapshots.filter(hasRanges) : snapshots.slice(first)),
+    ];
+    return REMOTE_DRIVERS.includes(volume.driver) ? trees.map((tree) => ({ ...tree, remote: { ...ref, pool: volume.pool } })) : trees;
   });
 }
+
+const hasRanges = ({ ranges }: ShiftedTree): boolean => ranges.length > 0;
 
 function rangesOf(idmap: string | null): string[] {
   const stored = JSON.parse(idmap || '[]') as StoredRange[] | null;
@@ -97,15 +107,23 @@ export function clonedSnapshots(trees: readonly ShiftedTree[], source: SourceDat
   });
 }
 
-/** Snapshots in Ceph cannot be changed. */
+/** Snapshots in Ceph cannot be changed. Those of RBD are taken again: see `RbdImages.rewrite`. */
 export function shiftedInCeph(trees: readonly ShiftedTree[], source: SourceDatabase): Finding[] {
-  return cephPools(source).flatMap(({ name }) =>
-    trees.flatMap(({ snapshot }) => {
-      if (snapshot?.pool !== name) return [];
-      const about = `snapshot "${snapshot.diskName}/${snapshot.snapshot}" in storage pool "${name}"`;
-      return [obstacle(about, 'has shifted owners, which Ceph cannot change', 'Copy it to a new volume if you need it, and delete it')];
-    }),
-  );
+  return cephPools(source).flatMap(({ name, driver }) => {
+    const pool = `storage pool "${name}"`;
+    const names = trees.flatMap(({ snapshot }) => (snapshot?.pool === name ? [`${snapshot.diskName}/${snapshot.snapshot}`] : []));
+    if (driver === 'cephfs')
+      return names.map((one) =>
+        obstacle(
+          `snapshot "${one}" in ${pool}`,
+          'has shifted owners, which CephFS cannot change',
+          'Copy it to a new volume if you need it, and delete it',
+        ),
+      );
+    if (names.length === 0) return [];
+    const what = `has snapshots with shifted owners: ${names.length} will be taken again`;
+    return [change(pool, what, 'Each is read in full while the instances are stopped. Delete the snapshots that you do not need')];
+  });
 }
 
 const LANES = Math.max(2, availableParallelism());
@@ -123,7 +141,9 @@ async function runShift(sidecar: string, args: readonly string[]): Promise<strin
  */
 export async function ownerFindings(trees: readonly ShiftedTree[], sidecar: string): Promise<Finding[]> {
   const found: Finding[] = [];
-  await atOnce(trees, LANES, async ({ path, ranges, snapshot }) => {
+  await atOnce(trees, LANES, async ({ path, ranges, snapshot, remote }) => {
+    // The source keeps no remote snapshot mounted. On CephFS the path is a link.
+    if (remote !== undefined && snapshot !== undefined) return;
     const problem = existsSync(path) ? await runShift(sidecar, ['--check', path, ...ranges]) : undefined;
     if (problem === undefined) return;
     const advice = `Run "chattr -i -a" on these files${snapshot === undefined ? ', and set the flags again afterwards' : ', or delete the snapshot'}`;
@@ -167,6 +187,20 @@ export async function shiftBack(trees: readonly ShiftedTree[], sidecar: string, 
 const isCloned = ({ snapshot }: ShiftedTree, usable: UsablePools): boolean =>
   snapshot !== undefined && usable(snapshot.pool).spec.driver === 'zfs';
 
+/** Trees with the same key take turns. Two clones fail if both create the dataset above them, and RBD writes a snapshot through its volume. */
+const queueOf = (tree: ShiftedTree, usable: UsablePools): string =>
+  isCloned(tree, usable) ? 'clones' : tree.remote === undefined ? tree.path : JSON.stringify(tree.remote);
+
+/**
+ * Takes a remote volume, which finishes an interrupted change of it. The source cannot do that, and must not start before.
+ * @returns false when the volume was deleted @throws Fault when it cannot be taken
+ */
+async function isSettled({ remote }: ShiftedTree, usable: UsablePools): Promise<boolean> {
+  if (remote === undefined) return true;
+  const { driver, spec } = usable(remote.pool);
+  return driver.volumes.exists(spec, remote);
+}
+
 /** Continues after a failure. @param partOf The subdirectory of a tree that changes. @returns The errors, by tree. */
 async function shiftAll(
   trees: readonly ShiftedTree[],
@@ -176,22 +210,28 @@ async function shiftAll(
 ): Promise<ReadonlyMap<ShiftedTree, string>> {
   const failures = new Map<ShiftedTree, string>();
   const shiftOne = async (tree: ShiftedTree): Promise<void> => {
-    const { path, ranges, snapshot } = tree;
+    const { path, ranges, snapshot, remote } = tree;
     // Does not throw: the driver has to make a snapshot read-only again.
     const shift = async (directory: string): Promise<void> => {
-      const problem = await runShift(sidecar, [join(directory, partOf(tree)), ...ranges]);
+      const problem = ranges.length === 0 ? undefined : await runShift(sidecar, [join(directory, partOf(tree)), ...ranges]);
       if (problem !== undefined) failures.set(tree, problem);
     };
     if (!existsSync(path)) return;
+    if (remote !== undefined) await usable(remote.pool).driver.volumes.activate(usable(remote.pool).spec, remote);
     if (snapshot === undefined) return shift(path);
     const { driver, spec } = usable(snapshot.pool);
     await driver.snapshots.rewrite(spec, snapshot, shift);
   };
-  // Clones take turns: two of them fail if both create the dataset above them.
-  const queues = [trees.filter((tree) => isCloned(tree, usable)), ...trees.filter((tree) => !isCloned(tree, usable)).map((tree) => [tree])];
-  await atOnce(queues, LANES, async (queue) => {
-    for (const tree of queue)
-      await shiftOne(tree).catch((error: unknown) => failures.set(tree, `Cannot change the owners in "${tree.path}": ${messageOf(error)}`));
+  const queues = new Map<string, ShiftedTree[]>();
+  for (const tree of trees) queues.set(queueOf(tree, usable), [...(queues.get(queueOf(tree, usable)) ?? []), tree]);
+  await atOnce([...queues.values()], LANES, async (queue) => {
+    for (const tree of queue) {
+      if (!(await isSettled(tree, usable))) continue;
+      await shiftOne(tree).catch(async (error: unknown) => {
+        failures.set(tree, `Cannot change the owners in "${tree.path}": ${messageOf(error)}`);
+        await isSettled(tree, usable);
+      });
+    }
   });
   return failures;
 }

@@ -105,7 +105,8 @@ function movesIn(database: Readable, before: readonly Place[]): string[] {
     return new Map([...found].map(([name, all]) => [name, all.toSorted().join(' and ')]));
   };
   const now = byName(placesOf(database));
-  return [...byName(before)].flatMap(([name, was]) =>
+  // In a remote pool the source names no member, and finds the volume whichever member holds it now.
+  return [...byName(before.filter(({ nodeId }) => nodeId !== null))].flatMap(([name, was]) =>
     (now.get(name) ?? was) === was ? [] : [`${name} (was in ${was}, is in ${now.get(name)})`],
   );
 }

@@ -1,8 +1,24 @@
 import type { SourceDatabase } from './source-database.js';
 
-/** The source gives a volume in a remote pool no member. The takeover gives it that of its instance, or else the first one. */
+/** Selects the IDs of the instances or profiles that have the volume `v`, or a directory in it, as a disk. */
+const withDisk = (owner: 'instance' | 'profile'): string => `SELECT d.${owner}_id FROM ${owner}s_devices d
+  JOIN ${owner}s_devices_config dp ON dp.${owner}_device_id = d.id AND dp.key = 'pool'
+  JOIN ${owner}s_devices_config ds ON ds.${owner}_device_id = d.id AND ds.key = 'source'
+  WHERE dp.value = (SELECT name FROM storage_pools WHERE id = v.storage_pool_id) AND instr(ds.value || '/', v.name || '/') = 1`;
+
+/** Follows `FROM`: the instances `x` that use the custom volume `v`. */
+export const USERS_OF_VOLUME = `instances x WHERE v.type = 2
+  AND x.id IN (${withDisk('instance')} UNION SELECT instance_id FROM instances_profiles WHERE profile_id IN (${withDisk('profile')}))
+  AND v.project_id = IFNULL((SELECT f.project_id FROM projects_config f WHERE f.project_id = x.project_id
+    AND f.key = 'features.storage.volumes' AND lower(f.value) IN ('true', '1', 'yes', 'on')), 1)`;
+
+/**
+ * The source gives a volume in a remote pool no member. The takeover gives it that of an instance that uses it, or else the first one. So
+ * the instance starts only after its own member has changed the volume's owners.
+ */
 export const MEMBER_OF_VOLUME = `COALESCE(v.node_id,
   (SELECT x.node_id FROM instances x WHERE v.type IN (0, 3) AND x.project_id = v.project_id AND x.name = v.name),
+  (SELECT MIN(x.node_id) FROM ${USERS_OF_VOLUME}),
   (SELECT MIN(id) FROM nodes))`;
 
 /** A row of the source whose configuration has an id map. */
@@ -47,13 +63,13 @@ export const snapshotsWithIdMaps = (
   source: SourceDatabase,
   type: keyof typeof SNAPSHOTS,
   volumeId: number,
-): Pick<Volume, 'id' | 'name' | 'idmap'>[] => source.all(SNAPSHOTS[type], volumeId);
+): Pick<Volume, 'id' | 'name' | 'idmap'>[] => source.all(`${SNAPSHOTS[type]} ORDER BY s.id`, volumeId);
 
 export const zfsPools = (source: SourceDatabase): { readonly name: string }[] =>
   source.all("SELECT name FROM storage_pools WHERE driver = 'zfs'");
 
-export const cephPools = (source: SourceDatabase): { readonly name: string }[] =>
-  source.all("SELECT name FROM storage_pools WHERE driver IN ('ceph', 'cephfs')");
+export const cephPools = (source: SourceDatabase): { readonly name: string; readonly driver: string }[] =>
+  source.all("SELECT name, driver FROM storage_pools WHERE driver IN ('ceph', 'cephfs')");
 
 interface InstanceVolume {
   readonly name: string;

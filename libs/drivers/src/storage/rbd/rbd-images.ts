@@ -11,7 +11,7 @@ import type { ForeignObject, ForeignSearch } from '../trees/trees.js';
 import type { HeldImages } from './held-images.js';
 import type { ImageContent } from './image-content.js';
 import type { OsdPool } from './osd-pool.js';
-import { isOwnSnapshot, MARKS, type Place, placeAt, READONLY } from './rbd-names.js';
+import { isOwnSnapshot, MARKS, type Place, placeAt, READONLY, REWRITTEN } from './rbd-names.js';
 import type { Zombies } from './zombies.js';
 
 /** What the files and the disks of a mounted pool have in common. */
@@ -111,8 +111,36 @@ export abstract class RbdImages {
     return Promise.resolve();
   }
 
-  rewrite(path: string): Promise<void> {
-    return Promise.reject(new Fault('invalid', `Snapshot "${basename(path)}" is on Ceph, where snapshots cannot be changed`));
+  /** Takes the snapshot again from a changed clone, so it becomes the newest of its image. The volume must be unused. */
+  async rewrite(path: string, work: (path: string) => Promise<void>): Promise<void> {
+    const { image, snapshot } = this.placeAt(path);
+    const staged = stagingPath(this.pool.path, 'rewrite');
+    await this.hide(path);
+    try {
+      await this.cloneImageOf(path, staged);
+      await this.open(staged, undefined);
+      await work(staged);
+      await this.flush(staged);
+      await this.hide(staged);
+      await this.becomeSnapshot(staged, path, REWRITTEN + snapshot);
+      await this.finishRewrites(image, new Set([REWRITTEN + snapshot]));
+    } catch (error) {
+      // Without its lock, the volume's next use finds what is left and finishes it.
+      await this.hide(volumeOfSnapshot(path));
+      await this.parts.held.release(image);
+      await this.discard(staged);
+      throw error;
+    }
+  }
+
+  /** Puts each rewritten snapshot in the place of its original. @param snapshots Of the image. The set gets the new names. */
+  async finishRewrites(image: string, snapshots: Set<string>): Promise<void> {
+    for (const rewritten of [...snapshots].filter((name) => name.startsWith(REWRITTEN))) {
+      const name = rewritten.slice(REWRITTEN.length);
+      await this.parts.zombies.retireSnapshot(image, name);
+      await this.parts.osd.renameSnapshot(image, rewritten, name);
+      snapshots.add(name).delete(rewritten);
+    }
   }
 
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
@@ -285,9 +313,9 @@ export abstract class RbdImages {
   }
 
   /** RBD takes snapshots only of an image's present content. */
-  private async becomeSnapshot(staged: string, to: string): Promise<void> {
-    const { image, snapshot } = this.placeAt(to);
-    const path = join(dirname(dirname(to)).replace(/-snapshots$/, ''), basename(dirname(to)));
+  private async becomeSnapshot(staged: string, to: string, snapshot = this.placeAt(to).snapshot): Promise<void> {
+    const { image } = this.placeAt(to);
+    const path = volumeOfSnapshot(to);
     await this.hide(path);
     await this.orReach(path, () => this.setMark(image, MARKS.head));
     try {
@@ -315,6 +343,8 @@ export abstract class RbdImages {
     }
   }
 }
+
+const volumeOfSnapshot = (path: string): string => join(dirname(dirname(path)).replace(/-snapshots$/, ''), basename(dirname(path)));
 
 /** See `ImageCache`. */
 const isUnpackedImage = (kind: Place['kind'], path: string): boolean => kind === 'staged' && basename(path).startsWith('image-');

@@ -30,6 +30,9 @@ export const MARKS = {
   head: 'incus-ts-head',
 } as const;
 
+/** Precedes the name of a snapshot that is complete, and about to replace the one of that name. */
+export const REWRITTEN = 'incus-ts-rewritten-';
+
 /** Begins the names of the snapshots by which a reader, such as a backup, learns what has changed. */
 export const readerPrefix = (reader: string): string => `incus-ts-read-${reader}_`;
 
@@ -97,5 +100,5 @@ export function newZombieImage(image: string): string {
 
 /** Whether this server or a stock one made a snapshot. */
 export const isOwnSnapshot = (snapshot: string): boolean =>
-  /^(snapshot_|zombie_snapshot_|migration-send-|incus-ts-read-|readonly$)/.test(snapshot) ||
+  /^(snapshot_|zombie_snapshot_|migration-send-|incus-ts-read-|incus-ts-rewritten-|readonly$)/.test(snapshot) ||
   Object.values<string>(MARKS).includes(snapshot);

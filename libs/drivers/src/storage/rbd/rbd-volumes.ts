@@ -145,6 +145,7 @@ export class RbdVolumes {
       }
     };
     await goBack(MARKS.head);
+    for (const { trees, image, snapshots } of found) await trees.finishRewrites(image, snapshots);
     const [isUndone, replaced] = [withMark(MARKS.undo).length > 0, withMark(MARKS.former)];
     if (!isUndone && replaced.length === found.length) return;
     for (const { image, snapshots } of replaced) {
