@@ -65,6 +65,7 @@ import { HeldVolumes } from './storage/held-volumes.js';
 import { RemoteVolumesReconciler } from './storage/remote-volumes.reconciler.js';
 import { PoolMounts } from './storage/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
+import { UnfinishedRemovals } from './storage/unfinished-removals.js';
 import { VolumeRecovery } from './storage/volume-recovery.js';
 import { VolumeBackupKind } from './storage/volume-backups/volume-backup-kind.js';
 import { UsageRecorder } from './usage-history/usage-recorder.js';
@@ -158,6 +159,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(PoolMounts),
     nest.get(PoolsReconciler),
     nest.get(VolumeRecovery),
+    nest.get(UnfinishedRemovals),
     nest.get(HeldVolumes),
     nest.get(RemoteVolumesReconciler),
     nest.get(DaemonStorageService),

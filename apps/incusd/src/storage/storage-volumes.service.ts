@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { StorageVolume, StorageVolumesPost, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
@@ -38,6 +38,7 @@ import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshots/volume
 import { VolumeTurns } from './volume-turns.js';
 import { admitVolume } from '@incus/db/repositories/admission/admission.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
+import { UnfinishedRemovals } from './unfinished-removals.js';
 import { newVolumeConfig } from './volume-checks.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/dependent-volumes.js';
 
@@ -56,6 +57,7 @@ export class StorageVolumesService {
     @Inject(VolumeTurns) private readonly turns: VolumeTurns,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(UnfinishedRemovals) private readonly unfinished: UnfinishedRemovals,
     @Inject(BackupFiles) private readonly backups: BackupFiles,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
@@ -157,7 +159,10 @@ export class StorageVolumesService {
       });
       if (type === 'image') return await driver.images.delete(spec, volume.name);
       await this.backups.removeAll(volumePlace(volume));
-      await removeWithSnapshots({ driver, spec }, refOf(volume));
+      await removeWithSnapshots({ driver, spec }, refOf(volume)).catch((error: unknown) => {
+        this.unfinished.retry(volume);
+        throw faultFrom('The volume is deleted, and the server keeps trying to remove its data', error);
+      });
     };
     const remove = async (): Promise<void> => {
       await this.store.read(unused);

@@ -51,6 +51,7 @@ import { VolumeMovePlanner } from './volume-move-planner.js';
 import { VolumeMover } from './volume-mover.js';
 import { VolumeMoveService } from './volume-move.service.js';
 import { VolumeNotes } from './volume-notes.js';
+import { UnfinishedRemovals } from './unfinished-removals.js';
 import { VolumeRecovery } from './volume-recovery.js';
 import { VolumeTurns } from './volume-turns.js';
 import { ForeignObjects } from '../volumes/foreign-objects.port.js';
@@ -127,6 +128,7 @@ const dependents = [
     StorageVolumesService,
     DaemonVolumes,
     DaemonStorageService,
+    UnfinishedRemovals,
     VolumeRecovery,
     VolumeTurns,
     VolumeNotes,

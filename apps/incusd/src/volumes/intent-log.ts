@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -16,8 +15,8 @@ import { LocalStoreOf } from '../store.port.js';
  */
 @Injectable()
 export class IntentLog {
-  /** The recoveries that failed, in their order. */
-  private failed: { readonly noted: NotedIntent; readonly complete: (noted: NotedIntent) => Promise<void> }[] = [];
+  /** The recoveries that failed, in their order, by the JSON of their notes. */
+  private readonly failed = new Map<string, (noted: NotedIntent) => Promise<void>>();
 
   constructor(
     @LocalStoreOf private readonly local: LocalStore,
@@ -62,11 +61,12 @@ export class IntentLog {
   ): Promise<void> {
     for (const noted of this.local.volumeIntents().filter(concerns).sort(order)) {
       try {
+        this.failed.delete(JSON.stringify(noted));
         await complete(noted);
         this.local.clearVolumeIntent(noted, noted);
         this.log.info({ noted }, 'completed interrupted work');
       } catch (error) {
-        this.failed.push({ noted, complete });
+        this.failed.set(JSON.stringify(noted), complete);
         this.log.error({ err: error, noted }, 'could not clean up after an interruption; the next start retries it');
       }
     }
@@ -74,9 +74,8 @@ export class IntentLog {
 
   /** For a pool that was unavailable at the start. A restore that the next start undid would take all later writes with it. */
   async recoverAgain(pool: string): Promise<void> {
-    const due = this.failed.filter(({ noted }) => noted.pool === pool);
-    this.failed = this.failed.filter(({ noted }) => noted.pool !== pool);
-    for (const { noted, complete } of due) await this.recover((one) => isDeepStrictEqual(one, noted), complete);
+    for (const [key, complete] of [...this.failed])
+      await this.recover((noted) => noted.pool === pool && JSON.stringify(noted) === key && this.failed.has(key), complete);
   }
 }
 
