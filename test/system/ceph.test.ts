@@ -46,6 +46,15 @@ test('a container and its volume change members without a copy, and the former m
   expect(shell('c1', 'cat /root/note')).toBe('old');
 });
 
+test('keys that would break the pool are refused', () => {
+  const refusal = (words: string): string => cluster.member(0).daemon.incus(words.split(' ')).stderr.trim();
+  expect(refusal('storage set shared ceph.user.name=nobody')).toContain('Ceph user "nobody" cannot use OSD pool "shared"');
+  expect(refusal('storage set shared ceph.osd.pool_name=other')).toBe('Error: ceph.osd.pool_name cannot be changed');
+  cluster.incus('storage volume create shared backups size=8MiB');
+  expect(refusal('config set storage.backups_volume=shared/backups')).toContain('use a local pool');
+  cluster.incus('storage volume delete shared backups');
+});
+
 test('a silent Ceph blocks neither lists nor other pools', () => {
   cluster.ceph.signal('SIGSTOP');
   try {

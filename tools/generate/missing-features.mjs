@@ -67,7 +67,8 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: '`storage.images_volume` and `storage.backups_volume` on [CephFS](cephfs.md); changing the files of its snapshots',
+    feature:
+      '`storage.images_volume` and `storage.backups_volume` on [CephFS](cephfs.md), and in a cluster on `ceph` or `lvmcluster`; changing the files of CephFS snapshots',
     instead: 'Use a volume in a different pool',
     messages: ["the server's images and backups", 'changing the files of a CephFS snapshot'],
   },

@@ -219,6 +219,9 @@ export class DaemonStorageService {
     const { driver, spec } = this.mounts.usable(pool);
     if (driver.definition.capabilities(spec.config).onlyFileVolumes === true)
       throw notImplemented(`the server's images and backups in a pool of driver ${spec.driver}`);
+    // It would go to a different member when this one is offline for a while.
+    if (driver.definition.capabilities(spec.config).exclusive === true && spec.sharing?.hasOtherMembers() === true)
+      throw notImplemented(`the server's images and backups in a cluster's pool of driver ${spec.driver}; use a local pool`);
     let content: string[];
     try {
       content = await contentOf(this.pathOf(target));

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notFound } from '@incus/base/fault.js';
+import { Fault, notFound, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { poolAllowed } from '@incus/api/projects/project-restrictions.js';
@@ -135,8 +135,17 @@ export class StoragePoolsService {
       const [before, after] = [this.mounts.specOf(current), this.mounts.specOf({ ...current, config: put.config })];
       await Undo.run(async (undo) => {
         if (current.localStatus === 'Created') {
-          undo.add('restore the pool configuration', () => driver.pools.update(before, after.config));
-          await driver.pools.update(after, before.config);
+          let refusal: string | undefined;
+          undo.add('restore the pool configuration', () =>
+            driver.pools.update(before, after.config).catch((error: unknown) => {
+              // A key that cannot change is refused in both directions, and nothing has happened.
+              if (messageOf(error) !== refusal) throw error;
+            }),
+          );
+          await driver.pools.update(after, before.config).catch((error: unknown) => {
+            if (error instanceof Fault && error.kind === 'invalid') refusal = error.message;
+            throw error;
+          });
           this.reconciler.note({ ...current, config: withoutEmpty(put.config) });
         }
         await this.store.transaction(async (tx) => {

@@ -42,6 +42,10 @@ function daemonVolumes(global: SourceDatabase, local: SourceDatabase): Finding[]
     .all<{ key: string; value: string }>("SELECT key, value FROM config WHERE key LIKE 'storage.%_volume'")
     .filter(({ value }) => pools.some(({ name }) => value.startsWith(`${name}/`)))
     .map(({ key, value }) =>
-      obstacle(`volume "${value}"`, `is this member's "${key}", in a remote pool`, 'Unset the key, and set it again after the takeover'),
+      obstacle(
+        `volume "${value}"`,
+        `is this member's "${key}", in a remote pool`,
+        'Unset the key, and use a volume in a local pool after the takeover',
+      ),
     );
 }

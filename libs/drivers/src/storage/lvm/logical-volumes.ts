@@ -29,9 +29,20 @@ export async function lvm(program: string, ...args: readonly string[]): Promise<
     try {
       return await runOk([program, ...args]);
     } catch (error) {
-      if (!GROUP_IS_BUSY.test(messageOf(error)) || performance.now() >= deadlineMs) throw error;
+      if (!GROUP_IS_BUSY.test(messageOf(error)) || performance.now() >= deadlineMs) throw explained(error);
     }
   }
+}
+
+/** Words for the refusals that a user causes, without the command line. */
+function explained(cause: unknown): unknown {
+  const said = messageOf(cause);
+  if (/insufficient free space/i.test(said))
+    return new Fault('internal', 'The volume group has too little free space. Choose a smaller size, or extend the group', {}, { cause });
+  const [reason] =
+    /Names including "[^"]+" are reserved|[Ll]ogical volume name ".+" (is invalid|may not exceed \d+ characters)/.exec(said) ?? [];
+  if (reason === undefined) return cause;
+  return new Fault('invalid', `LVM refuses the name: ${reason}. It accepts ASCII letters, digits and "+_.-"`, {}, { cause });
 }
 
 /** A hyphen separates the name of a snapshot from that of its volume. */

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { fileSystemOf } from '../block/file-systems.js';
 import { noteUse, wasUsed } from '../block/pool-use.js';
 import { cephName } from '../ceph/ceph-keys.js';
-import { requireUnchanged } from '../config/volume-config.js';
+import { isChanged, requireUnchanged } from '../config/volume-config.js';
 import type { PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
@@ -79,13 +79,17 @@ export class RbdBackEnd implements TreeBackEnd {
     return { ...pool.config, 'volatile.pool.pristine': 'true' };
   }
 
-  update(pool: PoolSpec, before: Config): Promise<void> {
+  async update(pool: PoolSpec, before: Config): Promise<void> {
     const identity = (config: Config): Config => {
       const { name, client } = new OsdPool({ ...pool, config });
       return { 'ceph.cluster_name': client.cluster, 'ceph.osd.pool_name': name };
     };
     requireUnchanged(identity(before), identity(pool.config), ['ceph.cluster_name', 'ceph.osd.pool_name']);
-    return Promise.resolve();
+    if (!isChanged(before, pool.config, 'ceph.user.name')) return;
+    const osd = new OsdPool(pool);
+    await osd.list().catch((error: unknown) => {
+      throw invalid(`Ceph user ${quote(osd.client.user)} cannot use OSD pool ${quote(osd.name)}: ${messageOf(error)}`);
+    });
   }
 
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
