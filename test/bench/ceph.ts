@@ -16,7 +16,7 @@ const median = (all: readonly number[]): number => all.toSorted((a, b) => a - b)
 const cell = (all: readonly number[]): string =>
   `${median(all).toFixed(1)} s (${Math.min(...all).toFixed(1)} to ${Math.max(...all).toFixed(1)})`;
 
-const cluster = await CephMembers.start(2);
+const cluster = await CephMembers.start(2, { recordsCalls: false });
 
 /** @param member Where all containers must run afterwards. */
 function secondsOf(commands: readonly string[], member: string): number {
