@@ -47,6 +47,8 @@ import { twoHosts } from './two-hosts.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const NOTED = join(import.meta.dirname, 'passed.generated.json');
+/** These get a machine each: cases cut the network to Ceph, and lvmlockd changes how LVM works for the whole host. */
+const ALONE = ['ceph', 'cephfs', 'lvmcluster'];
 /** Under emulation, on a busy machine. */
 const LIMIT_MS = 3 * 3600 * 1000;
 /** @type {Record<string, string[]>} */
@@ -109,48 +111,57 @@ if (values.exchange) {
   );
 }
 
-const needsCeph = kinds.some((kind) => kind.startsWith('ceph'));
-if (needsCeph) await enterOwnNetwork();
-const image = kinds.includes('zfs') ? 'storage' : 'shared';
-const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
+if (kinds.includes('zfs')) await machineImage('storage');
+if (kinds.some((kind) => kind.startsWith('ceph'))) await enterOwnNetwork();
 /** @type {string[]} */
 const failed = [];
 /** @type {Map<string, number>} */
 const passed = new Map();
-try {
-  await fill(payload);
-  /** @type {Versions} */
-  const versions = JSON.parse(await readFile(join(await machineImage(image), 'versions.json'), 'utf8'));
-  /** @param {string} line */
-  const onLine = (line) => {
-    if (!line.startsWith('{"kind"')) return console.log(line);
-    /** @type {{ kind: string, name?: string, seconds?: number, error?: string, isEnd?: boolean }} */
-    const { kind, name, seconds, error, isEnd } = JSON.parse(line);
-    if (isEnd) {
-      if (values.match === '' && !failed.includes(kind)) note(kind, versions);
-      return;
-    }
-    console.log(`${error === undefined ? 'passed' : 'FAILED'}  ${kind}: ${name} (${seconds} s)${error === undefined ? '' : `\n${error}`}`);
-    if (error === undefined) passed.set(kind, (passed.get(kind) ?? 0) + 1);
-    else failed.push(kind);
-  };
-  const machine = { ...LEAN, image, payload, command: 'suite', modules: modulesOf(kinds), limitMs: LIMIT_MS };
-  const outcome = await (needsCeph
-    ? withCephOutside(async (outside) => {
-        if (kinds.includes('cephfs')) await addCephfs(outside.ceph, 'suite');
-        await outside.fill(payload);
-        return runInMachine({ ...machine, hardware: [...LEAN.hardware, ...outside.hardware] }, onLine);
-      })
-    : runInMachine(machine, onLine));
-  if (outcome.status !== 0) {
-    console.log(outcome.console.slice(-4000));
-    throw new Error(`The machine ended ${outcome.status === undefined ? 'before the suite did' : `with status ${outcome.status}`}`);
-  }
-} finally {
-  await rm(payload, { recursive: true, force: true });
-}
+const machines = [kinds.filter((kind) => !ALONE.includes(kind)), ...kinds.filter((kind) => ALONE.includes(kind)).map((kind) => [kind])];
+for (const together of machines) if (together.length > 0) await runSuite(together);
 console.log(`${[...passed.values()].reduce((sum, count) => sum + count, 0)} passed, ${failed.length} failed`);
 process.exitCode = failed.length === 0 ? 0 : 1;
+
+/** In one machine. @param {readonly string[]} together */
+async function runSuite(together) {
+  const needsCeph = together.some((kind) => kind.startsWith('ceph'));
+  const image = together.includes('zfs') ? 'storage' : 'shared';
+  const payload = await mkdtemp(join(tmpdir(), 'incus-ts-payload-'));
+  try {
+    await fill(payload, together);
+    /** @type {Versions} */
+    const versions = JSON.parse(await readFile(join(await machineImage(image), 'versions.json'), 'utf8'));
+    /** @param {string} line */
+    const onLine = (line) => {
+      if (!line.startsWith('{"kind"')) return console.log(line);
+      /** @type {{ kind: string, name?: string, seconds?: number, error?: string, isEnd?: boolean }} */
+      const { kind, name, seconds, error, isEnd } = JSON.parse(line);
+      if (isEnd) {
+        if (values.match === '' && !failed.includes(kind)) note(kind, versions);
+        return;
+      }
+      console.log(
+        `${error === undefined ? 'passed' : 'FAILED'}  ${kind}: ${name} (${seconds} s)${error === undefined ? '' : `\n${error}`}`,
+      );
+      if (error === undefined) passed.set(kind, (passed.get(kind) ?? 0) + 1);
+      else failed.push(kind);
+    };
+    const machine = { ...LEAN, image, payload, command: 'suite', modules: modulesOf(together), limitMs: LIMIT_MS };
+    const outcome = await (needsCeph
+      ? withCephOutside(async (outside) => {
+          if (together.includes('cephfs')) await addCephfs(outside.ceph, 'suite');
+          await outside.fill(payload);
+          return runInMachine({ ...machine, hardware: [...LEAN.hardware, ...outside.hardware] }, onLine);
+        })
+      : runInMachine(machine, onLine));
+    if (outcome.status !== 0) {
+      console.log(outcome.console.slice(-4000));
+      throw new Error(`The machine ended ${outcome.status === undefined ? 'before the suite did' : `with status ${outcome.status}`}`);
+    }
+  } finally {
+    await rm(payload, { recursive: true, force: true });
+  }
+}
 
 /** @param {readonly string[]} names */
 function modulesOf(names) {
@@ -160,8 +171,9 @@ function modulesOf(names) {
 /**
  * Copies everything that the VM needs from the repository and the host.
  * @param {string} folder
+ * @param {readonly string[]} together
  */
-async function fill(folder) {
+async function fill(folder, together) {
   await bundleSuite(join(folder, 'suite.mjs'));
   await copyFile(process.execPath, join(folder, 'node'));
   await copyFile(join(root, '.build/native/incus-sidecar'), join(folder, 'incus-sidecar'));
@@ -174,11 +186,14 @@ async function fill(folder) {
     execFileSync(process.execPath, [script, '--out', made, '--compression', 'gz'], { encoding: 'utf8' }),
   );
   const image = { fingerprint, metadataPath: metadataPath.replace(folder, '/payload') };
-  await writeFile(join(folder, 'order.json'), JSON.stringify({ kinds, match: values.match, sidecar: '/payload/incus-sidecar', image }));
+  await writeFile(
+    join(folder, 'order.json'),
+    JSON.stringify({ kinds: together, match: values.match, sidecar: '/payload/incus-sidecar', image }),
+  );
   // Pools need more room than memory has.
   const suite = 'TMPDIR=/mnt exec node suite.mjs suite "$(cat order.json)"\n';
   await copyFile(join(import.meta.dirname, 'lvmlockd.sh'), join(folder, 'lvmlockd.sh'));
-  await writeFile(join(folder, 'suite'), kinds.includes('lvmcluster') ? `WITHOUT_UDEV=1 bash lvmlockd.sh 1 && ${suite}` : suite);
+  await writeFile(join(folder, 'suite'), together.includes('lvmcluster') ? `WITHOUT_UDEV=1 bash lvmlockd.sh 1 && ${suite}` : suite);
 }
 
 /**
