@@ -55,6 +55,22 @@ test('a VM migrates live and back, with its NVRAM in its volume', async () => {
   expect(await cluster.ceph.blocklist()).toEqual([]);
 });
 
+test('a restarted daemon does not try to release a disk that its running VM has borrowed', async () => {
+  const [{ daemon, clients }, holder] = [cluster.member(0), cluster.member(1)];
+  holder.daemon.ok('storage volume create shared both size=8MiB security.shared=true --type=block'.split(' '));
+  incus('storage volume attach shared both v1');
+  expect(holder.clients.devices).toHaveLength(1);
+  const { devices } = clients;
+  // The second stop waits for the releases that the first start has begun.
+  for (let restarts = 0; restarts < 2; restarts++) {
+    await daemon.stop();
+    await daemon.launch();
+  }
+  expect(daemon.log).not.toContain('could not release a custom volume');
+  expect(clients.devices).toEqual(devices);
+  incus('storage volume detach shared both v1');
+});
+
 test('backups of a running VM follow its changes by snapshots in Ceph, also after a forced stop', async () => {
   const marks = async (): Promise<number> =>
     (await cluster.ceph.run('rbd', 'snap', 'ls', 'shared/virtual-machine_v1.block')).split('incus-ts-read-').length - 1;

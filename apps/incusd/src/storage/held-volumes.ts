@@ -123,8 +123,13 @@ export class HeldVolumes {
   /** Lets go of the volumes of other members. The recovery after a crash may have given one its name back. */
   releaseAll(): void {
     for (const pool of [...this.known.byName().values()].filter(isExclusivePool))
-      for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name)))
-        if (volume.nodeId !== this.thisMember.id && !this.loans.has(volume.id)) this.release(volume);
+      for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name))) {
+        if (volume.nodeId === this.thisMember.id || this.loans.has(volume.id)) continue;
+        // A loan outlives the daemon, as its VM does.
+        if (isForMany(volume) && this.store.readNow((view) => runningUser(view, volume, this.thisMember.id)) !== undefined)
+          this.loans.set(volume.id, volume);
+        else this.release(volume);
+      }
   }
 
   private release(volume: StorageVolumeRecord | undefined): void {
@@ -142,10 +147,13 @@ export class HeldVolumes {
 /** Whether VMs on several members may use the volume at once. */
 const isForMany = ({ contentType, config }: StorageVolumeRecord): boolean => contentType === 'iso' || isTrue(config['security.shared']);
 
+const runningUser = (view: View, volume: StorageVolumeRecord, member: number) =>
+  attachmentsOf(view, volume).find((one) => one.instance.nodeId === member && isOfRunning(one));
+
 /** The instances of a fenced member have stopped, whatever their rows say. */
 function requireIdle(view: View, volume: StorageVolumeRecord): void {
   if (volume.nodeId === undefined || findFence(view, volume.nodeId) !== undefined) return;
-  const user = attachmentsOf(view, volume).find((one) => one.instance.nodeId === volume.nodeId && isOfRunning(one));
+  const user = runningUser(view, volume, volume.nodeId);
   if (user === undefined) return;
   throw conflict(
     `Volume ${quote(volume.name)} is in use by instance ${quote(user.instance.name)} on ${quote(user.instance.location)}, and one member at a time can use it. Stop that instance, or use a cephfs pool`,
