@@ -34,7 +34,8 @@ test('the listener serves SFTP after a client has left with a refused command', 
     const second = await logIn(port());
     const sftp = await promisify(second.sftp.bind(second))();
     expect((await promisify(sftp.stat.bind(sftp))('/')).isDirectory()).toBe(true);
-    second.end();
+    // Killing the listener before this would reset the connection.
+    await once(second.end(), 'close');
   } finally {
     listener.kill();
     await daemon.dispose();

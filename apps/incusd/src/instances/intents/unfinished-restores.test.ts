@@ -40,6 +40,7 @@ test('an instance on a shared pool does not start while a different member would
   expect(await outcome('PUT', '/c1/state', { action: 'start' })).toContain('No space');
   mend();
   expect([await outcome('PUT', '/c1/state', { action: 'start' }), notes()]).toEqual(['', []]);
+  expect(await outcome('PUT', '/c1/state', { action: 'stop', force: true })).toBe('');
 });
 
 test('a recovery that failed at the start is repeated when its pool is mounted', async () => {

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeEach, expect, jest, test } from '@jest/globa
 import type { ProcessResult } from '../../host/process.js';
 import { CephClient } from '../ceph/ceph-client.js';
 import type { PoolSpec } from '../contract/specs.js';
-import type { Claim, HeldImages } from './held-images.js';
+import { type Claim, HeldImages } from './held-images.js';
 import { OsdPool } from './osd-pool.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'incus-ts-held-'));
@@ -58,9 +58,7 @@ async function holdForAMinute(...images: readonly string[]): Promise<void> {
 }
 
 beforeEach(async () => {
-  // The module reads this when it is loaded.
   process.env['INCUS_RBD_BUS'] = directory;
-  const loaded = await import('./held-images.js');
   locks.clear();
   commands = [];
   afterRefusal = () => undefined;
@@ -68,12 +66,15 @@ beforeEach(async () => {
     .spyOn(CephClient.prototype, 'run')
     .mockImplementation((_, args) => Promise.resolve({ exitCode: 0, stdout: '', stderr: '', ...answer(args) } as ProcessResult));
   const pool = { name: 'shared', driver: 'ceph', path: mkdtempSync(join(directory, 'pool-')), member: '1', config: {} } as PoolSpec;
-  held = new loaded.HeldImages(pool, new OsdPool(pool), (what) => void commands.push(what));
+  held = new HeldImages(pool, new OsdPool(pool), (what) => void commands.push(what));
   await held.load();
 });
 
 afterEach(() => void jest.restoreAllMocks());
-afterAll(() => rmSync(directory, { recursive: true }));
+afterAll(() => {
+  delete process.env['INCUS_RBD_BUS'];
+  rmSync(directory, { recursive: true });
+});
 
 test('a holder that lets go soon is not asked about', async () => {
   locks.set('1', FOREIGN);

@@ -13,7 +13,7 @@ export interface Mapping {
 }
 
 /** Tests on a kernel without RBD name a directory of their own. */
-export const RBD_BUS = process.env['INCUS_RBD_BUS'] ?? '/sys/bus/rbd';
+export const rbdBus = (): string => process.env['INCUS_RBD_BUS'] ?? '/sys/bus/rbd';
 const [EBUSY, EINVAL] = [16, 22];
 /** udev and the last close of a file system keep a device open for a moment. */
 const BUSY_MS = 5_000;
@@ -44,7 +44,7 @@ export async function unmap(osd: OsdPool, target: string, name = target): Promis
 
 async function attribute(device: string, name: string): Promise<string | undefined> {
   try {
-    return (await readFile(`${RBD_BUS}/devices/${/\d+$/.exec(device)?.[0]}/${name}`, 'utf8')).trim();
+    return (await readFile(`${rbdBus()}/devices/${/\d+$/.exec(device)?.[0]}/${name}`, 'utf8')).trim();
   } catch (error) {
     if (['ENOENT', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;

@@ -6,7 +6,7 @@ import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
 import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { TreeCopier } from '../trees/tree-copy.js';
-import { RBD_BUS } from './kernel-devices.js';
+import { rbdBus } from './kernel-devices.js';
 import { RbdBackEnd } from './rbd-back-end.js';
 import { RBD_POOL_KEYS, RBD_VOLUME_KEYS } from './rbd-keys.js';
 
@@ -32,7 +32,7 @@ export const CEPH: StorageDriverDefinition = {
     use.isUsed || use.isAvailable ? { ceph: () => probeDriver(use, TOOLS, ['rbd', 'BLK_DEV_RBD', 'Ceph pools']) } : {},
   load: async (options) => {
     const version = await cephVersion(options.onProblem);
-    return version !== undefined && (existsSync(RBD_BUS) || (await hasModule('rbd', 'BLK_DEV_RBD')))
+    return version !== undefined && (existsSync(rbdBus()) || (await hasModule('rbd', 'BLK_DEV_RBD')))
       ? cephDriver(version, options)
       : undefined;
   },
