@@ -21,8 +21,9 @@ const ROUND_MS = 2_000;
 const LANES = 4;
 
 /**
- * A member that is cut off from its cluster still renews its locks on a shared disk, and nobody can break them. So it releases its
- * volumes in such pools while its lease is expired, which has stopped their instances. Afterwards it takes those that are still its own.
+ * A member that is cut off from its cluster still renews its locks on a shared disk, and other members cannot break them. So it
+ * releases its volumes in such pools while its lease is expired, which has stopped their instances. Afterwards it takes
+ * those that are still its own.
  */
 @Injectable()
 export class VolumeSurrender {
