@@ -11,6 +11,7 @@ import { InstanceLinks } from './instance-links.js';
 import type { InstanceVolumeTransfers } from './instance-volume-transfers.port.js';
 import { type InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { limitsOf } from './instance-volumes.service.js';
+import { activePath } from '../volumes/usable-pool.js';
 import { PoolMounts } from './pool-mounts.js';
 import { DependentMoves } from './dependents/dependent-moves.js';
 
@@ -39,12 +40,8 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
 
   async diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number> {
     if (INSTANCE_TYPES[volume.type].volumeContent === 'filesystem') return 0;
-    const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    if (snapshot === undefined) await driver.volumes.activate(spec, ref);
-    return diskBytesIn(
-      snapshot === undefined ? driver.volumes.path(spec, ref) : await driver.snapshots.activate(spec, { ...ref, snapshot }),
-    );
+    return diskBytesIn(await activePath(this.mounts.usable(volume.pool), snapshot === undefined ? ref : { ...ref, snapshot }));
   }
 
   known(volume: InstanceVolume, config: ConfigMap): Record<string, string> {

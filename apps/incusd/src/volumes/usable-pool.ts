@@ -11,6 +11,13 @@ export interface UsablePool {
 
 export const capabilitiesOf = ({ driver, spec }: UsablePool): PoolCapabilities => driver.definition.capabilities(spec.config);
 
+/** Activates a volume or snapshot. @returns its directory */
+export async function activePath({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> {
+  if ('snapshot' in from) return driver.snapshots.activate(spec, from);
+  await driver.volumes.activate(spec, from);
+  return driver.volumes.path(spec, from);
+}
+
 /** Activates the source of a copy. The driver of the target pool only reads its directory, and cannot mount it. */
 export async function copySource(source: UsablePool, from: VolumeRef | SnapshotRef, target: UsablePool): Promise<CopySource> {
   if (source.driver !== target.driver) await requireNoChildren(source, from);

@@ -105,8 +105,9 @@ export class InstanceMetadataService {
     const instance = await this.instances.record(caller, instanceName);
     checkName(name);
     await this.runtime.exclusive(instance.id, 'update', async () => {
-      await makeFolder(await this.templatesPath(instance));
-      await ConfinedTree.use(await this.templatesPath(instance), (folder) => folder.putFile(name, content, NEW_FILE));
+      const path = await this.templatesPath(instance);
+      await makeFolder(path);
+      await ConfinedTree.use(path, (folder) => folder.putFile(name, content, NEW_FILE));
     });
     this.announce(caller, instance, 'instance-metadata-template-created', ['metadata', 'templates'], { path: name });
   }

@@ -12,6 +12,7 @@ import { volumeOwner } from '../../volumes/owner-key.js';
 import type { BackupKind, PackOrder } from '../../volumes/backups/backup-kind.js';
 import { packVolume } from '../../volumes/backups/volume-archive.js';
 import { StoreOf } from '../../store.port.js';
+import { activePath } from '../../volumes/usable-pool.js';
 import { PoolMounts } from '../pool-mounts.js';
 import { addressOf, refOf, volumePlace } from '../volume-names.js';
 import { VolumeTurns } from '../volume-turns.js';
@@ -83,9 +84,8 @@ export class VolumeBackupKind implements BackupKind<StorageVolumeRecord> {
   private async packNow(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
     const pool = this.mounts.usable(volume.pool);
     if (volume.contentType === 'iso') {
-      await pool.driver.volumes.activate(pool.spec, refOf(volume));
       // The file as it was imported, without what fills its last block.
-      const disk = await requireDisk(pool.driver.volumes.path(pool.spec, refOf(volume)));
+      const disk = await requireDisk(await activePath(pool, refOf(volume)));
       const content = createReadStream(disk, { end: Number(volume.config['size']) - 1 });
       return order.sink?.(content) ?? pipeline(content, createWriteStream(order.target, { mode: 0o600 }));
     }

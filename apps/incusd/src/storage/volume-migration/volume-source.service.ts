@@ -6,7 +6,6 @@ import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories
 import type { Store } from '@incus/db/store/store.js';
 import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
-import type { SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
 import { suitableTypes } from '@incus/drivers/storage/contract/transfers.js';
 import { type Caller, link } from '../../access/caller.js';
@@ -18,7 +17,7 @@ import { progressOn } from '../../volumes/migration/transfer-progress.js';
 import type { Operation } from '../../operations/operation.js';
 import { StoreOf } from '../../store.port.js';
 import { findVolume } from '../custom-volumes.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import { activePath, type UsablePool } from '../../volumes/usable-pool.js';
 import { PoolMounts } from '../pool-mounts.js';
 import { describeVolume } from '../volume-backups/volume-backup-render.js';
 import { addressOf, type NamedVolume, refOf, requireCustom } from '../volume-names.js';
@@ -87,7 +86,7 @@ export class VolumeSourceService {
     const accepted = await offerVolume(peer, {
       types: await suitableTypes(pool, ref, travelTypes(pool, volume.contentType), { refresh: false, withSnapshots }),
       snapshots: config.volume_snapshots.map(migrated),
-      volumeSize: volume.contentType === 'filesystem' ? 0 : await diskBytesIn(await pathOf(pool, from)),
+      volumeSize: volume.contentType === 'filesystem' ? 0 : await diskBytesIn(await activePath(pool, from)),
       index: (isWanted) => ({
         Volume: snapshot === undefined ? config.volume : { ...config.volume, config: snapshot.config, description: snapshot.description },
         VolumeSnapshots: config.volume_snapshots.filter(isWanted),
@@ -111,7 +110,7 @@ export class VolumeSourceService {
   private async sized(pool: UsablePool, described: VolumeBackupConfig, volume: StorageVolumeRecord): Promise<VolumeBackupConfig> {
     if (volume.contentType !== 'block') return described;
     const snapshots = described.volume_snapshots.map(async (one) => {
-      const size = await diskBytesIn(await pathOf(pool, { ...refOf(volume), snapshot: one.name }));
+      const size = await diskBytesIn(await activePath(pool, { ...refOf(volume), snapshot: one.name }));
       return { ...one, config: { ...one.config, size: String(size) } };
     });
     return { ...described, volume_snapshots: await Promise.all(snapshots) };
@@ -127,12 +126,6 @@ export class VolumeSourceService {
       return { volume: found, snapshot: wanted };
     });
   }
-}
-
-async function pathOf({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> {
-  if ('snapshot' in from) return driver.snapshots.activate(spec, from);
-  await driver.volumes.activate(spec, from);
-  return driver.volumes.path(spec, from);
 }
 
 /** Incus sends times in nanoseconds for volumes, and in seconds for instances. */

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { ProcessResult } from '../../host/process.js';
-import { run } from '../programs/programs.js';
+import { runWithin } from '../programs/programs.js';
 
 export type CephProgram = 'ceph' | 'rados' | 'radosgw-admin' | 'rbd';
 
@@ -31,14 +31,8 @@ export class CephClient {
   /** @throws Fault `unavailable` when Ceph does not answer; never for another exit code */
   async run(program: CephProgram, args: readonly string[], { limitMs = LIMIT_MS, signal }: CephOptions = {}): Promise<ProcessResult> {
     const argv = [program, ...args, `--cluster=${this.cluster}`, `--id=${this.user}`, ...REQUEST_LIMITS] as const;
-    const late = new AbortController();
-    let timer: NodeJS.Timeout | undefined;
-    // A program that waits in the kernel outlives its SIGKILL, so its end is not awaited.
-    const silence = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, limitMs, undefined)));
-    const running = run(argv, { signal: signal === undefined ? late.signal : AbortSignal.any([late.signal, signal]) });
-    const result = await Promise.race([running, silence]).finally(() => clearTimeout(timer));
-    if (result === undefined) late.abort();
-    else if (result.exitCode === 0 || !SILENCE.test(result.stderr)) return result;
+    const result = await runWithin(limitMs, argv, signal);
+    if (result !== undefined && (result.exitCode === 0 || !SILENCE.test(result.stderr))) return result;
     throw new Fault(
       'unavailable',
       `Ceph cluster "${this.cluster}" did not answer "${program} ${args.join(' ')}" in time. See "ceph status"`,

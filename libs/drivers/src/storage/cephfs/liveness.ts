@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { within } from './bounded-programs.js';
+import { within } from '../programs/programs.js';
 
 /** For this long an answer counts as proof. */
 const FRESH_MS = 5_000;

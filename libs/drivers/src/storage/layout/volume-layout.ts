@@ -112,6 +112,10 @@ export function snapshotPath(pool: PoolSpec, snapshot: SnapshotRef): string {
 export const sourcePath = (source: CopySource): string =>
   source.path ?? ('snapshot' in source.from ? snapshotPath(source.pool, source.from) : volumePath(source.pool, source.from));
 
+/** Where the content of a volume waits while it is replaced. @param ownRoot See `TreeBackEnd.ownRoot`. */
+export const formerPath = (ownRoot: string, volume: VolumeRef): string =>
+  join(ownRoot, FORMER, `${FOLDERS[volume.type]}.${volume.diskName}`);
+
 /** A temporary path for an incomplete tree. @param ownRoot See `TreeBackEnd.ownRoot`. */
 export const stagingPath = (ownRoot: string, kind: string): string => join(ownRoot, STAGING, `${kind}-${randomBytes(8).toString('hex')}`);
 

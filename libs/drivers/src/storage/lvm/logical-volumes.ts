@@ -45,6 +45,10 @@ function explained(cause: unknown): unknown {
   return new Fault('invalid', `LVM refuses the name: ${reason}. It accepts ASCII letters, digits and "+_.-"`, {}, { cause });
 }
 
+export async function changeVolumes(pool: PoolSpec, names: readonly string[], ...options: readonly string[]): Promise<void> {
+  if (names.length > 0) await lvm('lvchange', '--yes', ...options, ...names.map((name) => `${groupOf(pool)}/${name}`));
+}
+
 /** A hyphen separates the name of a snapshot from that of its volume. */
 const escaped = (name: string): string => name.replaceAll('-', '--');
 

@@ -29,6 +29,7 @@ import { requireUnchanged } from '../config/volume-config.js';
 import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-layout.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
+  changeVolumes,
   deviceOf,
   figures,
   groupOf,
@@ -297,7 +298,11 @@ const thinPoolIn = (pool: PoolSpec, volumes: readonly LogicalVolume[]): LogicalV
   volumes.filter(({ name }) => isThin(pool) && name === thinPoolOf(pool));
 
 async function change(pool: PoolSpec, volumes: readonly LogicalVolume[], ...options: readonly string[]): Promise<void> {
-  if (volumes.length > 0) await lvm('lvchange', '--yes', ...options, ...volumes.map(({ name }) => `${groupOf(pool)}/${name}`));
+  await changeVolumes(
+    pool,
+    volumes.map(({ name }) => name),
+    ...options,
+  );
 }
 
 async function attachNew(pool: PoolSpec, undo: Undo): Promise<string> {

@@ -5,8 +5,8 @@ import { storedAt, volumePath } from '../layout/volume-layout.js';
 import { dependentsOf } from '../lvm/foreign-snapshots.js';
 import { deviceOf, groupOf, isActive, listVolumesOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { LvmDisks } from '../lvm/lvm-disks.js';
-import { holderTag, volumeAt } from './group-content.js';
-import { isForMany, lock, SKIPPED } from './volume-locks.js';
+import { volumeAt } from './group-content.js';
+import { isForMany, lock, sharedCreationOptions } from './volume-locks.js';
 
 /** Logical volumes of a shared group that are disks. `volume-locks.ts` has the rules for their locks. */
 export class SharedDisks extends LvmDisks {
@@ -43,7 +43,7 @@ export class SharedDisks extends LvmDisks {
   }
 
   protected override creationOptions(): string[] {
-    return ['--addtag', holderTag(this.pool), ...SKIPPED];
+    return sharedCreationOptions(this.pool);
   }
 
   /** Runs `work` under an exclusive lock. Only the current content of a volume ever has a shared one. */

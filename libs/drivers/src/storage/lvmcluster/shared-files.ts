@@ -9,8 +9,7 @@ import { STAGING } from '../layout/volume-layout.js';
 import { deviceOf, groupOf, lvm, ownerOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from '../lvm/lvm-trees.js';
 import { run, runOk } from '../programs/programs.js';
-import { holderTag } from './group-content.js';
-import { lock, SKIPPED, unlock } from './volume-locks.js';
+import { lock, sharedCreationOptions, unlock } from './volume-locks.js';
 
 /** A file that proves that a directory holds a borrowed copy. */
 const COPY_MARK = '.borrowed';
@@ -72,7 +71,7 @@ export class SharedFiles extends LvmTrees {
   }
 
   protected override creationOptions(): string[] {
-    return ['--addtag', holderTag(this.pool), ...SKIPPED];
+    return sharedCreationOptions(this.pool);
   }
 
   private parcelOf(path: string): string {

@@ -1,8 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
-import { run } from '../programs/programs.js';
+import { runWithin } from '../programs/programs.js';
 
 /** A volume group as this host sees it. */
 export interface Group {
@@ -73,15 +72,4 @@ export async function startLocking(name: string, limitMs: number): Promise<void>
 async function isLocking(name: string): Promise<boolean> {
   const answer = await runWithin(REPORT_MS, ['vgs', '--noheadings', '-o', 'vg_name', '--', name]);
   return answer?.exitCode === 0 && (!answer.stderr.includes('without a lock') || answer.stderr.includes('held by other host'));
-}
-
-/** A program that waits for a silent disk outlives SIGKILL, so this does not wait for its end. @returns undefined after the limit */
-async function runWithin(limitMs: number, argv: readonly [string, ...string[]]): Promise<Awaited<ReturnType<typeof run>> | undefined> {
-  const ended = new AbortController();
-  const { signal } = ended;
-  try {
-    return await Promise.race([run(argv, { signal }), pause(limitMs, undefined, { signal })]);
-  } finally {
-    ended.abort();
-  }
 }

@@ -9,7 +9,17 @@ import { unlinkDevices } from '../block/device-links.js';
 import { emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
 import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { disksOf, FOLDERS, FORMER, inSnapshots, makeFolders, snapshotsPath, storedAt, TRASH, volumePath } from '../layout/volume-layout.js';
+import {
+  disksOf,
+  FOLDERS,
+  formerPath,
+  inSnapshots,
+  makeFolders,
+  snapshotsPath,
+  storedAt,
+  TRASH,
+  volumePath,
+} from '../layout/volume-layout.js';
 import { deviceOf, groupOf, isActive } from '../lvm/logical-volumes.js';
 import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
@@ -250,7 +260,7 @@ export class SharedTrees extends TreesWithDisks {
   }
 
   private contentPaths(volume: VolumeRef): string[] {
-    return [join(this.pool.path, FORMER, `${FOLDERS[volume.type]}.${volume.diskName}`), volumePath(this.pool, volume)];
+    return [formerPath(this.pool.path, volume), volumePath(this.pool, volume)];
   }
 
   private mountable(path: string): Mountable | undefined {

@@ -5,13 +5,13 @@ import { conflict, notImplemented } from '@incus/base/fault.js';
 import { unmountPlace } from '../block/mounted-places.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { disksOf, volumePath } from '../layout/volume-layout.js';
-import { groupOf, listVolumesOf, lvm, volumeNameOf } from '../lvm/logical-volumes.js';
+import { changeVolumes, groupOf, listVolumesOf, lvm, volumeNameOf } from '../lvm/logical-volumes.js';
 import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { holderTag, holderTagsOf, readVolume, type VolumeParts } from './group-content.js';
 import { repairsOf } from './interrupted-restore.js';
 import { isParcel } from './shared-files.js';
-import { change, isForMany, isLockedElsewhere, lock, type LockMode, unlock } from './volume-locks.js';
+import { isForMany, isLockedElsewhere, lock, type LockMode, unlock } from './volume-locks.js';
 
 const namesOf = (parts: readonly OwnVolume[]): string[] => parts.map(({ name }) => name);
 /** Snapshots are locked when they are read. */
@@ -79,7 +79,7 @@ export class VolumeClaims {
     const parts = await this.repair(found);
     const others = holderTagsOf(parts.all).filter((one) => one !== tag);
     const untagged = namesOf(parts.all.filter(({ tags }) => !tags.includes(tag)));
-    await change(this.pool, untagged, '--addtag', tag, ...others.flatMap((one) => ['--deltag', one]));
+    await changeVolumes(this.pool, untagged, '--addtag', tag, ...others.flatMap((one) => ['--deltag', one]));
     return parts;
   }
 

@@ -2,7 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
-import { groupOf, lvm } from '../lvm/logical-volumes.js';
+import { changeVolumes, groupOf } from '../lvm/logical-volumes.js';
+import { holderTag } from './group-content.js';
 
 /**
  * lvmlockd locks a logical volume while it is active.
@@ -21,7 +22,13 @@ const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 2_000;
 
 /** For `lvcreate`: the operator's `vgchange --activate y` must not lock the volumes of other members. Stock Incus sets the flag too. */
-export const SKIPPED = ['--setactivationskip', 'y', '--ignoreactivationskip'];
+export const sharedCreationOptions = (pool: PoolSpec): string[] => [
+  '--addtag',
+  holderTag(pool),
+  '--setactivationskip',
+  'y',
+  '--ignoreactivationskip',
+];
 
 /** Whether VMs on several members may use the volume at once. */
 export const isForMany = (volume: VolumeSpec | undefined): boolean =>
@@ -34,7 +41,7 @@ export async function lock(pool: PoolSpec, names: readonly string[], mode: LockM
   const deadlineMs = performance.now() + patienceMs;
   for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(1.5 * pauseMs, PAUSE_MS_MAX)) {
     try {
-      return await change(pool, names, '--activate', mode === 'shared' ? 'sy' : 'ey', '--ignoreactivationskip');
+      return await changeVolumes(pool, names, '--activate', mode === 'shared' ? 'sy' : 'ey', '--ignoreactivationskip');
     } catch (error) {
       if (!isLockedElsewhere(error)) throw error;
     }
@@ -49,13 +56,9 @@ export async function lock(pool: PoolSpec, names: readonly string[], mode: LockM
 /** Safe to repeat. @throws Fault `conflict` while one of them is open, which keeps its lock */
 export async function unlock(pool: PoolSpec, names: readonly string[]): Promise<void> {
   try {
-    await change(pool, names, '--activate', 'n');
+    await changeVolumes(pool, names, '--activate', 'n');
   } catch (cause) {
     const [reason] = /Logical volume \S+ [\w ]*in use/.exec(messageOf(cause)) ?? [];
     throw reason === undefined ? cause : new Fault('conflict', `${reason}. Stop its users on this server`, {}, { cause });
   }
-}
-
-export async function change(pool: PoolSpec, names: readonly string[], ...options: readonly string[]): Promise<void> {
-  if (names.length > 0) await lvm('lvchange', '--yes', ...options, ...names.map((name) => `${groupOf(pool)}/${name}`));
 }

@@ -12,6 +12,29 @@ type Argv = readonly [string, ...string[]];
 export const run = (argv: Argv, options: ProcessOptions = {}): Promise<ProcessResult> => runProgram(argv, { ...LIMITS, ...options });
 export const runOk = (argv: Argv, options: ProcessOptions = {}): Promise<string> => runProgramOk(argv, { ...LIMITS, ...options });
 
+/** @returns undefined when the promise is not settled in time */
+export async function within<T>(limitMs: number, promise: Promise<T>): Promise<T | undefined> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, limitMs, undefined)));
+  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+}
+
+/** A program that waits in the kernel may outlive its SIGKILL, so its end is not awaited. @returns undefined at the limit */
+export async function runWithin(
+  limitMs: number,
+  argv: Argv,
+  signal?: AbortSignal,
+  options: Pick<ProcessOptions, 'env'> = {},
+): Promise<ProcessResult | undefined> {
+  const late = new AbortController();
+  const result = await within(
+    limitMs,
+    run(argv, { ...options, signal: signal === undefined ? late.signal : AbortSignal.any([late.signal, signal]) }),
+  );
+  if (result === undefined) late.abort();
+  return result;
+}
+
 /** Reports a failure that has no caller to be thrown to. */
 export type OnProblem = (what: string, error: unknown) => void;
 

@@ -1,9 +1,8 @@
-import { join } from 'node:path';
 import { Fault, notFound } from '@incus/base/fault.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
-import { closeVolumeAsync, FOLDERS, FORMER, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
+import { closeVolumeAsync, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
 import type { OpenPools } from './open-pools.js';
@@ -163,6 +162,6 @@ export class TreeRestores {
   }
 
   private formerPath(pool: PoolSpec, volume: VolumeRef): string {
-    return join(this.pools.ownRoot(pool), FORMER, `${FOLDERS[volume.type]}.${volume.diskName}`);
+    return formerPath(this.pools.ownRoot(pool), volume);
   }
 }
