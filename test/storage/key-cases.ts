@@ -18,6 +18,7 @@ const mountOf = async (bed: Bed, volume: VolumeSpec): Promise<MountEntry> =>
 
 export const KEY_CASES: readonly Case[] = [
   { name: 'keys: volumes keep their file system and mount options', kinds: ['ceph', 'zfs', 'lvm'], run: fileSystems },
+  { name: 'keys: a resize that ended after the device is completed by the next', kinds: ['lvm', 'lvmcluster'], run: halfGrown },
   { name: 'keys: quotas, reservations and block sizes', kinds: ['zfs'], run: datasetKeys },
   { name: 'keys: disks and volumes in block mode reserve their size', kinds: ['zfs'], run: zvolReservations },
   { name: 'keys: mirrors, and copies that are no clones', kinds: ['zfs'], run: zfsPoolKeys },
@@ -50,12 +51,20 @@ async function fileSystems(bed: Bed): Promise<void> {
   const custom = volumes[2];
   await bed.driver.volumes.setSize(bed.pool, { ...custom, config: { size: '48MiB' } });
   await bed.fill(custom, 26, 'big');
+  await bed.driver.volumes.setSize(bed.pool, volumes[1]);
   await assert.rejects(bed.set(custom, { 'block.filesystem': 'xfs' }), /block.filesystem cannot be changed/);
   await assert.rejects(bed.set(custom, { 'block.mount_options': 'nonsense' }), /cannot be mounted with/);
   await bed.set(custom, { 'block.mount_options': 'noexec' });
   assert.match((await mountOf(bed, custom)).options, /noexec/);
   assert.ok(((await bed.driver.volumes.usageBytes(bed.pool, custom)) ?? 0) > 0);
   await bed.driver.images.delete(bed.pool, bed.place.image.fingerprint);
+}
+
+async function halfGrown(bed: Bed): Promise<void> {
+  const volume = await bed.custom('default_v', { size: '24MiB' });
+  ask('lvextend', '--size', '48m', (await mountOf(bed, volume)).source);
+  await bed.driver.volumes.setSize(bed.pool, { ...volume, config: { size: '48MiB' } });
+  await assert.doesNotReject(bed.fill(volume, 30, 'big'));
 }
 
 async function datasetKeys(bed: Bed): Promise<void> {

@@ -1,11 +1,12 @@
 import { chmodSync, existsSync, rmdirSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { anything, oneLine, oneOf, optional } from '@incus/api/values/value-checks.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
+import { STAGING } from '../layout/volume-layout.js';
 import { run, runOk } from '../programs/programs.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { unmountPlace } from './mounted-places.js';
@@ -134,7 +135,8 @@ export async function resizeFileSystem(device: string, path: string, bytes: numb
   const before = bytesOf(device);
   if (bytes < before) await shrinkFileSystem(device, path, bytes);
   if (bytes !== before) await resizeDevice();
-  if (bytes > before) await growFileSystem(device, path);
+  // An earlier attempt may have ended between the device and the file system. A staged tree has had none.
+  if (bytes > before || (bytes === before && basename(dirname(path)) !== STAGING)) await growFileSystem(device, path);
 }
 
 /** Fills the device, which has grown. */
