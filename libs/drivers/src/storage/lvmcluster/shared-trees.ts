@@ -1,5 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
-import { mkdtemp, rename } from 'node:fs/promises';
+import { rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
@@ -212,17 +213,20 @@ export class SharedTrees extends TreesWithDisks {
     }
   }
 
+  /** Creates nothing, so that a member with a full disk can be evacuated. */
   private async removePlaces(volume: VolumeRef): Promise<void> {
     this.held.delete(volumePath(this.pool, volume));
     await this.damaged.delete(volumePath(this.pool, volume));
-    const trash = await mkdtemp(join(this.pool.path, TRASH, 'left-'));
     const paths = [snapshotsPath(this.pool, volume), ...this.contentPaths(volume)].flatMap((path) => [path, this.placeOf(path)]);
-    for (const [index, path] of paths.entries()) {
+    for (const path of paths) {
       await unmountPlace(path);
-      // A mount point cannot be renamed, so the removal never reaches a volume that a reader has mounted again.
-      await ifPresent(rename(path, join(trash, String(index))));
+      await ifPresent(rmdir(path)).catch(async () => {
+        // A mount point cannot be renamed, so the removal never reaches a volume that a reader has mounted again.
+        const trash = join(this.pool.path, TRASH, randomUUID());
+        await rename(path, trash);
+        await removeTree(trash);
+      });
     }
-    await removeTree(trash);
   }
 
   /** Taking and leaving one volume never overlap. */
