@@ -6,13 +6,16 @@ import { runOk, start } from '../host/process.js';
 const FILE_BYTES_MIN = 4096;
 const WALK_MS_MAX = 3600_000;
 
-/** A second early, because the times of files lag behind the clock. */
-const changedSince = (since: Date) =>
-  ['find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', `@${Math.floor(since.getTime() / 1000) - 1}`] as const;
+/** `env` enters the directory, because the process broker would wait for a silent network file system, and start nothing else. */
+function changedSince(directory: string, since: Date): readonly [string, ...string[]] {
+  // A second early, because the times of files lag behind the clock.
+  const seconds = Math.floor(since.getTime() / 1000) - 1;
+  return ['env', `--chdir=${directory}`, 'find', '.', '-ignore_readdir_race', '-type', 'f', '-newerct', `@${seconds}`];
+}
 
 /** Whether the files that have changed since a time have at most this size together. It is an estimate, and false when in doubt. */
 export async function hasChangedLittle(directory: string, since: Date, bytesMax: number, signal: AbortSignal): Promise<boolean> {
-  const find = await start([...changedSince(since), '-printf', '%s\\n'], { cwd: directory });
+  const find = await start([...changedSince(directory, since), '-printf', '%s\\n']);
   const stop = (): void => find.kill('SIGKILL');
   signal.addEventListener('abort', stop);
   find.stderr.resume();
@@ -36,5 +39,5 @@ export async function cleanMappedPages(directory: string, signal: AbortSignal): 
 export async function markChangedFiles(directory: string, since: Date, signal: AbortSignal): Promise<void> {
   const touch = ['-execdir', 'touch', '--no-dereference', '--no-create', '-a', '--', '{}', '+'];
   // find refuses a PATH with a relative directory.
-  await runOk([...changedSince(since), ...touch], { cwd: directory, env: { PATH: '/usr/bin:/bin' }, signal, timeoutMs: WALK_MS_MAX });
+  await runOk([...changedSince(directory, since), ...touch], { env: { PATH: '/usr/bin:/bin' }, signal, timeoutMs: WALK_MS_MAX });
 }

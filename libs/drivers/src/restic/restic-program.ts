@@ -9,6 +9,8 @@ const OLDEST = '0.17.2';
 /** Without it every new snapshot of a file system has a new device number, and restic stores all its directories again. */
 const STABLE_TREES = 'device-id-for-hardlinks';
 
+export const isAtLeast = (version: string, oldest: string): boolean => version.localeCompare(oldest, 'en', { numeric: true }) >= 0;
+
 export interface ResticProgram {
   readonly path: string;
   readonly version: string;
@@ -26,7 +28,7 @@ export async function findRestic(sidecar: string): Promise<ResticProgram> {
   for (const path of places) {
     if (path === undefined || !existsSync(path)) continue;
     const version = /^restic (\d+\.\d+\S*)/.exec((await run([path, 'version'])).stdout)?.[1];
-    if (version !== undefined && version.localeCompare(OLDEST, 'en', { numeric: true }) >= 0) {
+    if (version !== undefined && isAtLeast(version, OLDEST)) {
       const isKnown = new RegExp(`^${STABLE_TREES}\\s+alpha\\b`, 'm').test((await run([path, 'features'])).stdout);
       return { path, version, features: isKnown ? STABLE_TREES : '' };
     }

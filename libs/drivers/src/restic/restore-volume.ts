@@ -7,6 +7,7 @@ import { DISK_FILE, type VolumeDisk } from '../disk/disk-file.js';
 import { DESCRIPTION_BYTES_MAX } from '../documents/backup-index.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { failedBy, jsonOf } from './restic-complaints.js';
+import { isAtLeast } from './restic-program.js';
 import { inTime } from './restic-snapshots.js';
 import { INDEX_NAME, staged, VOLUME_NAME } from './volume-stage.js';
 import { openRepository } from './restic-upkeep.js';
@@ -26,6 +27,9 @@ const StatusSchema = z.object({ bytes_restored: z.number(), total_bytes: z.numbe
 /** Reading takes no lock, so that it works in a repository that is full or read-only. restic checks every blob against its hash. */
 const READ = '--no-lock';
 
+/** On CephFS they set quotas and the OSD pool of the data. CephFS does not list them, so only a forged backup has any. */
+const withoutCephAttributes = ({ host }: Restic): string[] => (isAtLeast(host.program.version, '0.18') ? ['--exclude-xattr=ceph.*'] : []);
+
 /** The content of a snapshot's `index.yaml`. */
 export const readIndex = (restic: Restic, snapshot: string, signal: AbortSignal): Promise<Buffer> =>
   inTime(restic, signal, (bounded) =>
@@ -38,7 +42,8 @@ export async function restoreVolume(restic: Restic, order: RestoreOrder): Promis
   const isDevice = disk !== undefined && disk.target.file === undefined;
   // restic leaves no holes in a file that exists.
   if (disk?.target.file !== undefined) await rm(disk.target.file, { force: true });
-  await restic.run(['restore', READ, '--json', '--sparse', '--target', '.', ...(isDevice ? [`--exclude=${DISK_PATH}`] : []), snapshot], {
+  const excluded = [...(isDevice ? [`--exclude=${DISK_PATH}`] : []), ...withoutCephAttributes(restic)];
+  await restic.run(['restore', READ, '--json', '--sparse', '--target', '.', ...excluded, snapshot], {
     signal,
     limits: 'download',
     prepare: staged(restic, order.directory, 'rw', ''),
