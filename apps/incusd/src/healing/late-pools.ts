@@ -1,8 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
+import type { NotedIntent } from '@incus/db/local/local-store.js';
+import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { isOfInstance } from '../instances/intents/snapshot-recovery.js';
 import { InstanceAutostart } from '../instances/startup/instance-autostart.js';
 import { Log } from '../log.js';
 import { HeldVolumes } from '../storage/held-volumes.js';
 import { PoolMounts } from '../storage/pool-mounts.js';
+import { notedVolume } from '../storage/volume-notes.js';
+import { VolumeTurns } from '../storage/volume-turns.js';
+import { StoreOf } from '../store.port.js';
 import { IntentLog } from '../volumes/intent-log.js';
 import { SharedInstances } from './shared-instances.js';
 
@@ -10,6 +18,9 @@ import { SharedInstances } from './shared-instances.js';
 @Injectable()
 export class LatePools {
   constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(HeldVolumes) private readonly held: HeldVolumes,
@@ -26,11 +37,20 @@ export class LatePools {
     });
   }
 
-  private async catchUp(pool: string, stopping: AbortSignal): Promise<void> {
+  async catchUp(pool: string, stopping: AbortSignal): Promise<void> {
     if (stopping.aborted) return;
-    await this.intents.recoverAgain(pool);
+    await this.intents.recoverAgain(pool, (noted, work) =>
+      this.inTurn(noted, work).catch((error: unknown) => this.log.error({ err: error, noted }, 'could not clean up after an interruption')),
+    );
     this.held.releaseAll();
     await this.shared.follow();
     await this.autostart.startWithPool(pool, stopping);
+  }
+
+  private inTurn(noted: NotedIntent, work: () => Promise<void>): Promise<void> {
+    // The recovery of `clear` takes the turn itself.
+    if (noted.type === 'custom' && noted.kind !== 'clear') return this.turns.run(notedVolume(noted), work);
+    const instance = isOfInstance(noted) ? this.store.readNow((view) => findInstance(view, noted.project, noted.name)) : undefined;
+    return instance === undefined ? work() : this.runtime.exclusive(instance.id, 'restore', work);
   }
 }

@@ -72,10 +72,16 @@ export class IntentLog {
     }
   }
 
-  /** For a pool that was unavailable at the start. A restore that the next start undid would take all later writes with it. */
-  async recoverAgain(pool: string): Promise<void> {
-    for (const [key, complete] of [...this.failed])
-      await this.recover((noted) => noted.pool === pool && JSON.stringify(noted) === key && this.failed.has(key), complete);
+  /**
+   * For a pool that was unavailable at the start. A restore that the next start undid would take all later writes with it.
+   * @param inTurn Keeps requests off the volume, which the daemon serves by now.
+   */
+  async recoverAgain(pool: string, inTurn: (noted: NotedIntent, work: () => Promise<void>) => Promise<void>): Promise<void> {
+    for (const [key, complete] of [...this.failed]) {
+      const isDue = (noted: NotedIntent): boolean => noted.pool === pool && JSON.stringify(noted) === key && this.failed.has(key);
+      const noted = this.noted().find(isDue);
+      if (noted !== undefined) await inTurn(noted, () => this.recover(isDue, complete));
+    }
   }
 }
 

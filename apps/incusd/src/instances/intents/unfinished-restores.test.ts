@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { LatePools } from '../../healing/late-pools.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InterruptedChanges } from '../startup/interrupted-changes.js';
 
 let slice: DaemonSlice;
@@ -43,12 +44,17 @@ test('an instance on a shared pool does not start while a different member would
   expect(await outcome('PUT', '/c1/state', { action: 'stop', force: true })).toBe('');
 });
 
-test('a recovery that failed at the start is repeated when its pool is mounted', async () => {
+test('a recovery that failed at the start is repeated when its pool is mounted, in the turn of its instance', async () => {
   const mend = await restoreWithoutEnd('c2');
   await slice.get(InterruptedChanges).settleVolumes();
   mend();
-  await slice.get(IntentLog).recoverAgain('other');
+  const { signal } = new AbortController();
+  await slice.get(LatePools).catchUp('other', signal);
   expect(notes()).toEqual(['restore']);
-  await slice.get(IntentLog).recoverAgain('shared');
+  const refused = jest.spyOn(slice.get(InstanceRuntime), 'exclusive').mockRejectedValue(new Fault('conflict', 'No turn'));
+  await slice.get(LatePools).catchUp('shared', signal);
+  refused.mockRestore();
+  expect(notes()).toEqual(['restore']);
+  await slice.get(LatePools).catchUp('shared', signal);
   expect(notes()).toEqual([]);
 });
