@@ -2,6 +2,8 @@ import { Injectable } from '@nestjs/common';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { LocalStoreOf } from '../store.port.js';
 
+export const DAEMON_VOLUME_KEYS: readonly string[] = ['storage.backups_volume', 'storage.images_volume'];
+
 type Named = { readonly pool: string; readonly name: string };
 
 /** The custom volumes that hold the daemon's images or backups. */
@@ -21,6 +23,6 @@ export class DaemonVolumes {
   /** The server key that names the volume. Like Incus, this compares pool and name and ignores the project. */
   keyOf({ pool, name }: Named): string | undefined {
     const config = this.local.config();
-    return ['storage.backups_volume', 'storage.images_volume'].find((key) => config[key] === `${pool}/${name}`);
+    return DAEMON_VOLUME_KEYS.find((key) => config[key] === `${pool}/${name}`);
   }
 }

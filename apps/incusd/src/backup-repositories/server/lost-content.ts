@@ -17,10 +17,9 @@ import type { View } from '@incus/db/store/store.js';
 import { readObjects } from '@incus/db/transfer/stored-objects.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
+import { DAEMON_VOLUME_KEYS } from '../../storage/daemon-storage-volumes.js';
 import { creationConfig, isInStateDirectory } from './recovered-pools.js';
 import type { Manifest } from './server-files.js';
-
-const DAEMON_VOLUME_KEYS = ['storage.backups_volume', 'storage.images_volume'];
 
 const withoutVolatile = (config: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries(config).filter(([key]) => !key.startsWith('volatile.')));

@@ -1,10 +1,14 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { instanceNameError } from '@incus/api/values/names.js';
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
 import { migrations } from '@incus/db/migrations/all.js';
 import { schemaVersion } from '@incus/db/migrations/migrate.js';
 import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import type { Application } from '../../member/joining-messages.js';
+import { DAEMON_VOLUME_KEYS } from '../../storage/daemon-storage-volumes.js';
 import { contentProblems, witnessProblems } from './content-problems.js';
 
 /** A larger clock difference would show in the timestamps that users see. */
@@ -13,6 +17,17 @@ const CLOCK_TOLERANCE_MS = 60_000;
 /** An earlier attempt to join under the same name, or from the same server. */
 export const isSuperseded = (node: NodeRecord, name: string, fingerprint: string): boolean =>
   node.state === 'pending' && (node.name === name || node.identity?.fingerprint === fingerprint);
+
+/** A server alone may keep its images and backups in a shared pool. A further member would take that volume while it is offline. */
+export function daemonVolumeProblems(
+  member: string,
+  config: Readonly<ConfigMap>,
+  pools: readonly Pick<PoolSpec, 'name' | 'driver' | 'config'>[],
+): string[] {
+  return DAEMON_VOLUME_KEYS.filter((key) => pools.some((pool) => isExclusivePool(pool) && config[key]?.startsWith(`${pool.name}/`))).map(
+    (key) => `Member ${member} has ${key} in a shared pool. Unset that key there, or set it to a volume in a local pool`,
+  );
+}
 
 /** Why the cluster refuses an applicant, judged by the database and the clock. @param fingerprint Of its certificate. */
 export function problemsOf(view: View, application: Application, fingerprint: string, nowMs: number): string[] {

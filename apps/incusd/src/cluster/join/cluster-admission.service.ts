@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
+import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findJoinTokenOf } from '@incus/db/repositories/join-tokens.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks.repository.js';
 import { listFormerNodes } from '@incus/db/repositories/former-nodes.repository.js';
@@ -15,9 +16,9 @@ import { listStoragePools } from '@incus/db/repositories/storage-pools.repositor
 import type { Store, View } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';
-import { StoreOf } from '../../store.port.js';
+import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { peersOf } from '../log/address-book.js';
-import { isSuperseded, problemsOf } from './applicant-checks.js';
+import { daemonVolumeProblems, isSuperseded, problemsOf } from './applicant-checks.js';
 import type { Admission, Application, Examination } from '../../member/joining-messages.js';
 import { checkJoinToken, requireJoinToken } from '../../certificates/join-token-check.js';
 import { changeLog } from '../log/log-changes.js';
@@ -46,6 +47,7 @@ export class ClusterAdmission {
 
   constructor(
     @StoreOf private readonly store: Store,
+    @LocalStoreOf private readonly local: LocalStore,
     @ServerCertificate private readonly shown: ServerCertificate,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
@@ -74,7 +76,7 @@ export class ClusterAdmission {
     const found = await this.store.read((view) => {
       this.checkApplicant(view, application, fingerprint);
       return {
-        problems: problemsOf(view, application, fingerprint, Date.now()),
+        problems: this.problemsOf(view, application, fingerprint),
         keys: memberKeysOf(view, this.thisMember),
         pools: listStoragePools(view, this.thisMember.id).map(({ name, driver }) => ({ name, driver })),
         networks: listNetworks(view, this.thisMember.name, undefined).map(({ name, type }) => ({ name, type })),
@@ -102,7 +104,7 @@ export class ClusterAdmission {
     const identity = { member, raftAddress, fingerprint, certificate };
     const nodeId = await this.store.transaction(async (tx) => {
       this.checkApplicant(tx, application, fingerprint);
-      const problems = problemsOf(tx, application, fingerprint, Date.now());
+      const problems = this.problemsOf(tx, application, fingerprint);
       if (problems.length > 0) throw new Fault('conflict', problems.join('; '));
       return insertJoiningNode(tx, { name, address, arch, schema, apiExtensions, identity, isWitness });
     });
@@ -143,6 +145,12 @@ export class ClusterAdmission {
     });
     if (isPending) await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
     return isPending;
+  }
+
+  private problemsOf(view: View, application: Application, fingerprint: string): string[] {
+    const pools = application.isWitness ? [] : listStoragePools(view, this.thisMember.id);
+    const own = daemonVolumeProblems(this.thisMember.name, this.local.config(), pools);
+    return [...problemsOf(view, application, fingerprint, Date.now()), ...own];
   }
 
   private checkApplicant(view: View, { secret, name, isWitness }: Application, fingerprint: string): void {
