@@ -3,6 +3,9 @@ import type { ImageLocks } from './image-locks.js';
 import type { OsdPool } from './osd-pool.js';
 import { isOwnSnapshot, isZombieImage, isZombieSnapshot, newZombieImage, newZombieSnapshot } from './rbd-names.js';
 
+/** Ceph removes no image while it counts a client that has died, which it does for 30 s. */
+const RETRY_PAUSES_MS: readonly number[] = [40_000, 600_000, 3600_000];
+
 /**
  * Removes images and snapshots. As in Incus, one that has clones is renamed to a zombie and goes with the last of them. Here every
  * image becomes a zombie first, which takes one step, and its data is removed in the background. Snapshots and clones of other
@@ -48,7 +51,7 @@ export class Zombies {
     }
   }
 
-  collectLater(image: string): void {
+  collectLater(image: string, pausesMs = RETRY_PAUSES_MS): void {
     if (this.queued.has(image)) return;
     this.queued.add(image);
     const { signal } = this.stopped;
@@ -57,7 +60,11 @@ export class Zombies {
       try {
         if (!signal.aborted) await this.collect(image);
       } catch (error) {
-        if (!signal.aborted) this.onProblem(`Failed to free the space of RBD image "${image}". The next start tries again`, error);
+        if (signal.aborted) return;
+        const [pauseMs, ...later] = pausesMs;
+        if (pauseMs !== undefined) setTimeout(() => this.collectLater(image, later), pauseMs).unref();
+        const next = pauseMs === undefined ? 'The next start tries again' : `Retrying in ${pauseMs / 1000} s`;
+        this.onProblem(`Failed to free the space of RBD image "${image}". ${next}`, error);
       }
     });
   }
