@@ -8,6 +8,7 @@ import { readNote, writeNote } from '../../host/note-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
+import { DoubtfulRenames } from './doubtful-renames.js';
 import { type Holder, ImageLocks } from './image-locks.js';
 import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';
 import type { OsdPool } from './osd-pool.js';
@@ -58,6 +59,7 @@ const HANDOVER_PAUSE_MS = 400;
  */
 export class HeldImages {
   readonly locks: ImageLocks;
+  readonly renames: DoubtfulRenames;
   private readonly holds = new Map<string, Hold>();
   private readonly directory: string;
   /** When Ceph last answered a query for a lock of this member. */
@@ -71,6 +73,7 @@ export class HeldImages {
   ) {
     this.locks = new ImageLocks(osd);
     this.directory = join(pool.path, HOLDS);
+    this.renames = new DoubtfulRenames(this.directory, osd);
   }
 
   /** The mappings of an earlier daemon, by image ID, until {@link map} adopts them or {@link releaseUnused} ends them. */
@@ -119,6 +122,11 @@ export class HeldImages {
   /** @throws Fault when the image is not mapped */
   deviceOf(image: string): string {
     return this.holdOf(image).device;
+  }
+
+  /** @throws Fault when the image is not mapped */
+  idOf(image: string): string {
+    return this.holdOf(image).id;
   }
 
   /** Without a lock: for images that no other member knows, for snapshots, and before {@link lock}. @returns the device */
@@ -213,6 +221,11 @@ export class HeldImages {
     return isHolder;
   }
 
+  /** Makes the next use of the image release it and take it again. */
+  distrust(image: string): void {
+    this.holdOf(image).confirmedAtMs = undefined;
+  }
+
   /** Before an unmount, which would hang while Ceph is silent. A recent answer about any image will do. @throws Fault `unavailable` */
   async requireAnswer(image: string): Promise<void> {
     if (!this.isLocked(image) || performance.now() - this.answeredAtMs < CONFIRMED_MS) return;
@@ -220,10 +233,13 @@ export class HeldImages {
     await this.answer;
   }
 
-  renamed(from: string, to: string): void {
+  /** @throws Fault `conflict` when the name is taken */
+  async rename(from: string, to: string): Promise<void> {
     const hold = this.holds.get(from);
+    if (hold === undefined) return this.osd.rename(from, to);
+    await this.renames.rename({ id: hold.id, from, to });
     this.holds.delete(from);
-    if (hold !== undefined) this.holds.set(to, hold);
+    this.holds.set(to, hold);
   }
 
   /** Unmaps and unlocks. Safe to repeat. @throws Fault `conflict` while the device is in use; the lock stays then */

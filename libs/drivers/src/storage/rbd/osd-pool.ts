@@ -111,6 +111,11 @@ export class OsdPool {
     return this.change(['rename', this.spec(from), this.spec(to)], [ENOENT]);
   }
 
+  /** For a second name of an image, which an interrupted rename has left. */
+  async removeUnlistedName(image: string): Promise<void> {
+    await this.client.ok('rados', ['rm', `rbd_id.${image}`, `--pool=${this.name}`]);
+  }
+
   async remove(image: string, signal?: AbortSignal): Promise<void> {
     await this.change(['rm', this.spec(image), '--no-progress'], [ENOENT], { limitMs: LONG_MS, ...(signal && { signal }) });
   }

@@ -177,6 +177,7 @@ export abstract class RbdImages {
     const { kind, image, snapshot } = this.placeAt(path);
     const isReplaced = kind === 'volume' && existsSync(this.formerOf(path));
     if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
+    await held.renames.undo();
     await this.hide(path);
     this.sealed.delete(path);
     if (kind === 'snapshot') await zombies.retireSnapshot(image, snapshot);
@@ -281,21 +282,24 @@ export abstract class RbdImages {
 
   /** The new directory comes first: by that the next start finds a volume that has no row yet. */
   private async rename(source: Place, target: Place, to: string): Promise<void> {
-    const { osd, held } = this.parts;
+    const { held } = this.parts;
     if (target.kind === 'volume') await held.lock(source.image);
     makePlace(to);
     try {
-      await osd.rename(source.image, target.image);
+      await held.rename(source.image, target.image);
     } catch (error) {
       rmdirSync(to);
       throw error;
     }
-    held.renamed(source.image, target.image);
   }
 
   private async setMark(image: string, mark: string): Promise<void> {
     await this.parts.content.requireUnused(image);
-    await this.parts.osd.snapshot(image, mark);
+    await this.parts.osd.snapshot(image, mark).catch((error: unknown) => {
+      // Ceph may have the mark even so. It must go before the next write, because whoever finds it rolls back to it.
+      this.parts.held.distrust(image);
+      throw error;
+    });
   }
 
   private async replace(staged: string, path: string, volume: VolumeSpec | undefined): Promise<void> {

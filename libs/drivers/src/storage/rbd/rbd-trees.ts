@@ -55,6 +55,7 @@ export class RbdTrees extends TreesWithDisks {
     makeFolders(this.pool);
     await this.unmountAllBut((volume) => this.volumes.ownerOf(volume) !== 'other');
     await held.load();
+    if (await held.renames.recover()) images = await this.images();
     for (let isChanged = true; isChanged; images = isChanged ? await this.images() : images) {
       await this.discardStaged(images);
       isChanged = await this.arrangeTaken(await this.takeAll(images), images);
@@ -67,6 +68,7 @@ export class RbdTrees extends TreesWithDisks {
   async unmount(): Promise<void> {
     await unmountPlace(this.pool.path);
     await this.parts.held.load();
+    await this.parts.held.renames.recover();
     await this.parts.held.releaseUnused(true);
     await this.discardStaged(new Set(await this.parts.osd.list()));
     await this.collectZombies();
@@ -75,6 +77,7 @@ export class RbdTrees extends TreesWithDisks {
 
   /** See `Trees.locate`. */
   async locate(volume: VolumeRef): Promise<void> {
+    await this.parts.held.renames.undo();
     await this.volumes.inTurn(volume, async () => {
       if (await this.volumes.isHere(volume)) return;
       // The lock may have been broken, and then the mapping is useless.

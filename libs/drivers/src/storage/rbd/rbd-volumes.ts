@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
@@ -117,13 +118,14 @@ export class RbdVolumes {
   /** Unmounts, unmaps and unlocks the volume, and removes its directories. Safe to repeat. @throws Fault `conflict` while it is in use */
   async leave(volume: VolumeRef): Promise<void> {
     const { held } = this.parts;
+    await held.renames.undo();
     this.here.delete(volumePath(this.pool, volume));
     for (const { trees, path, image } of this.possibleParts(volume)) {
       await held.requireAnswer(image);
       const places = [snapshotsPath(trees.pool, volume), trees.formerOf(path), path];
       for (const place of places) await trees.hide(place);
       await held.release(image);
-      for (const place of places) if (existsSync(place)) await removeTree(place);
+      for (const place of places) if (existsSync(place)) await rmdir(place).catch(() => removeTree(place));
     }
   }
 

@@ -1,0 +1,72 @@
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { readNote, writeNote } from '../../host/note-file.js';
+import type { OsdPool } from './osd-pool.js';
+
+interface Rename {
+  /** Of the image. A rename keeps it. */
+  readonly id: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+const SUFFIX = '.rename';
+
+/** Ceph may apply a rename whose command has timed out. The caller has reported a failure, so the image gets its name back. */
+export class DoubtfulRenames {
+  private readonly open = new Map<string, Rename>();
+  private undoing: Promise<void> | undefined;
+
+  constructor(
+    private readonly directory: string,
+    private readonly osd: OsdPool,
+  ) {}
+
+  async rename(rename: Rename): Promise<void> {
+    await this.undo();
+    try {
+      await this.osd.rename(rename.from, rename.to);
+    } catch (error) {
+      if (error instanceof Fault && error.kind === 'unavailable') {
+        const file = join(this.directory, rename.id + SUFFIX);
+        await writeNote(file, rename).finally(() => this.open.set(file, rename));
+      }
+      throw error;
+    }
+  }
+
+  /** Undoes those of an earlier daemon. @returns whether there were any */
+  async recover(): Promise<boolean> {
+    const files = (await readdir(this.directory)).filter((name) => name.endsWith(SUFFIX)).map((name) => join(this.directory, name));
+    for (const file of files) {
+      const rename = await readNote<Rename>(file);
+      if (rename === undefined) await rm(file);
+      else this.open.set(file, rename);
+    }
+    await this.undo();
+    return files.length > 0;
+  }
+
+  /** Call before an image is used by its name. @throws Fault `unavailable` while Ceph is silent */
+  async undo(): Promise<void> {
+    if (this.open.size > 0) await (this.undoing ??= this.undoAll().finally(() => (this.undoing = undefined)));
+  }
+
+  private async undoAll(): Promise<void> {
+    for (const [file, rename] of this.open) {
+      await this.undoOne(rename);
+      await rm(file, { force: true });
+      this.open.delete(file);
+    }
+  }
+
+  /** `rbd rename` adds the new name, changes the pool's list, and removes the old name. It may have stopped after any of these. */
+  private async undoOne({ id, from, to }: Rename): Promise<void> {
+    const listed = (await this.osd.list()) ?? [];
+    const isOwn = async (image: string): Promise<boolean> => (await this.osd.info(image))?.id === id;
+    for (const image of [from, to]) if (!listed.includes(image) && (await isOwn(image))) await this.osd.removeUnlistedName(image);
+    // If a different image has the former name by now, the volume was deleted or replaced.
+    if (listed.includes(to) && (await isOwn(to))) await this.osd.tryRename(to, from);
+  }
+}
