@@ -27,7 +27,7 @@ type BringsNoFiles =
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */
-type BetweenMembers = `replicas.${string}`;
+type BetweenMembers = 'volumes.prepareHandover' | `replicas.${string}`;
 
 /** A VM's volume has no files of its user. `hole-cases.ts` tries the copy with a link. */
 type ForVmsOnly = `volumes.${'copyWithBlankDisk' | 'borrow' | 'lend'}`;

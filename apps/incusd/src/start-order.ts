@@ -12,6 +12,7 @@ import { RebalanceScheduler } from './evacuation/rebalance-scheduler.js';
 import { HealingService } from './healing/healing.service.js';
 import { LeaseKeeper } from './healing/lease-keeper.js';
 import { LeaseRenewer } from './healing/lease-renewer.js';
+import { Handovers } from './evacuation/handovers.js';
 import { SharedInstances } from './healing/shared-instances.js';
 import { SilentPools } from './healing/silent-pools.js';
 import { VolumeSurrender } from './healing/volume-surrender.js';
@@ -188,6 +189,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     },
     nest.get(InstanceRecovery),
     nest.get(HealthMonitor),
+    nest.get(Handovers),
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
     nest.get(LeaseRenewer),

@@ -6,6 +6,8 @@ import { NetworksModule } from '../networks/networks.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { EvacuationController, PlansController } from './evacuation.controller.js';
 import { EvacuationService } from './evacuation.service.js';
+import { HandoversController } from './handovers.controller.js';
+import { Handovers } from './handovers.js';
 import { InstanceStepsController } from './instance-steps.controller.js';
 import { InstanceSteps } from './instance-steps.service.js';
 import { MovableInstances } from './movable-instances.js';
@@ -13,14 +15,16 @@ import { PlanRunner } from './plan-runner.js';
 import { RebalanceScheduler } from './rebalance-scheduler.js';
 import { ResourcesModule } from '../server/resources.module.js';
 import { ServerModule } from '../server/server.module.js';
+import { StorageModule } from '../storage/storage.module.js';
 import { Rebalancer } from './rebalancer.js';
 import { ShutdownEvacuation } from './shutdown-evacuation.js';
 
 @Module({
-  imports: [ClusterModule, InstancesModule, NetworksModule, OperationsModule, ResourcesModule, ServerModule],
-  controllers: [EvacuationController, InstanceStepsController, PlansController],
+  imports: [ClusterModule, InstancesModule, NetworksModule, OperationsModule, ResourcesModule, ServerModule, StorageModule],
+  controllers: [EvacuationController, HandoversController, InstanceStepsController, PlansController],
   providers: [
     EvacuationService,
+    Handovers,
     InstanceSteps,
     MovableInstances,
     PlanRunner,
@@ -29,6 +33,6 @@ import { ShutdownEvacuation } from './shutdown-evacuation.js';
     ShutdownEvacuation,
     { provide: ClockOf.token, useValue: systemClock },
   ],
-  exports: [EvacuationService, MovableInstances, PlanRunner, RebalanceScheduler],
+  exports: [EvacuationService, Handovers, MovableInstances, PlanRunner, RebalanceScheduler],
 })
 export class EvacuationModule {}

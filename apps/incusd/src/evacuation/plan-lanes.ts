@@ -7,7 +7,7 @@ const AT_ONCE = 4;
 const HANDOVERS_AT_ONCE = 16;
 
 /** Whether the instance changes members without a copy of its disks or its memory. */
-const isHandover = ({ instance, steps }: InstancePlan): boolean =>
+export const isHandover = ({ instance, steps }: InstancePlan): boolean =>
   instance.isOnSharedStorage === true && steps.some((step) => step.kind === 'move' && step.isLive !== true && step.isRefresh !== true);
 
 /** Runs several plans at a time. Hand-overs do not wait for transfers. */

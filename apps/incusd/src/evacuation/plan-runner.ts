@@ -10,6 +10,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { askedOf } from './asked-step.js';
+import { Handovers } from './handovers.js';
 import { InstanceSteps } from './instance-steps.service.js';
 import { inLanes } from './plan-lanes.js';
 
@@ -42,6 +43,7 @@ export class PlanRunner {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(InstanceSteps) private readonly steps: InstanceSteps,
+    @Inject(Handovers) private readonly handovers: Handovers,
     @Log private readonly log: Log,
   ) {}
 
@@ -65,6 +67,7 @@ export class PlanRunner {
     const told = { project: instance.project, name: instance.name };
     let location = instance.location;
     let isStopped = false;
+    if (!signal.aborted) this.handovers.announce(plan);
     try {
       for (const step of steps) {
         signal.throwIfAborted();

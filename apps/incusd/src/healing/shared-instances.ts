@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
 import { unsettledReplicasOn } from '@incus/db/repositories/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { Handovers } from '../evacuation/handovers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
@@ -28,6 +29,7 @@ export class SharedInstances {
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(Handovers) private readonly handovers: Handovers,
     @Log private readonly log: Log,
   ) {}
 
@@ -75,7 +77,10 @@ export class SharedInstances {
       if (before['node_id'] !== self && after['node_id'] !== self) continue;
       const instance = this.store.readNow((view) => findInstanceById(view, Number(after['id'])));
       if (instance === undefined || !this.isShared(instance)) continue;
-      const followed = instance.nodeId === self ? this.arrive(instance, Number(before['node_id'])) : this.leave(instance);
+      const followed =
+        instance.nodeId === self
+          ? this.arrive(instance, Number(before['node_id']))
+          : this.handovers.leave(instance.id, () => this.leave(instance));
       followed.catch((error: unknown) =>
         this.log.error({ err: error, instance: instance.name }, 'could not take over or release an instance on a shared pool'),
       );
@@ -89,7 +94,8 @@ export class SharedInstances {
   /** Whoever wants to start it waits for this: it is the first in its turn. */
   private arrive(instance: InstanceRecord, formerMember: number): Promise<void> {
     this.runtime.arrive(instance.id);
-    return this.runtime.exclusive(instance.id, 'move', () => this.volumes.takeOver(this.specs.volumeOf(instance), formerMember));
+    const takeOver = (): Promise<void> => this.volumes.takeOver(this.specs.volumeOf(instance), formerMember);
+    return this.runtime.exclusive(instance.id, 'move', () => this.handovers.arrive(instance.id, formerMember, takeOver));
   }
 
   private async leave(instance: InstanceRecord): Promise<void> {

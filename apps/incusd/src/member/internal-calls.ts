@@ -7,6 +7,7 @@ import type { InstanceGlance } from '@incus/api/instances/instance-summary.js';
 import { USAGE_RANGES, type UsageHistory } from '@incus/api/host/usage.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { HostCpu, RunningCpu } from '@incus/drivers/instance/capabilities/cpu-features.js';
+import type { Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
 import type { MemberFacts } from './member-facts.js';
@@ -257,6 +258,21 @@ export const INTERNAL_CALLS = {
     path: '/internal/cluster/pools/answers',
     request: z.object({ pool: text }),
     reply: json<boolean>(),
+    isRepeatable: true,
+  },
+  /** To the source and the target of a move on a shared pool, while the guest shuts down. */
+  prepareHandover: {
+    method: 'POST',
+    path: '/internal/cluster/handovers/prepare',
+    request: z.object({ instance: integer }),
+    reply: nothing,
+    isRepeatable: true,
+  },
+  awaitRelease: {
+    method: 'POST',
+    path: '/internal/cluster/handovers/await-release',
+    request: z.object({ instance: integer }),
+    reply: json<{ readonly receipt: Receipt | undefined }>(),
     isRepeatable: true,
   },
   instanceStep: {

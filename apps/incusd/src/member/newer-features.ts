@@ -210,6 +210,7 @@ export type NewerFeature = keyof typeof NEWER_FEATURES;
 export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   acmeAnswer: 22,
   acmeOrder: 22,
+  awaitRelease: 23,
   claimMember: 22,
   compareDisk: 21,
   cpus: 19,
@@ -217,6 +218,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   health: 19,
   ownSettings: 21,
   poolAnswers: 23,
+  prepareHandover: 23,
   supportFiles: 19,
   usage: 20,
 };

@@ -1,3 +1,4 @@
+import type { Handover } from '@incus/drivers/storage/contract/handover.js';
 import type { Fill, VolumeContent } from '@incus/drivers/storage/contract/specs.js';
 import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
@@ -66,6 +67,8 @@ export interface InstanceVolumes {
   isShared(volume: Pick<InstanceVolume, 'pool'>): boolean;
   /** Removes the links to a shared volume and deactivates it, because a different member owns it now. */
   release(volume: InstanceVolume): Promise<void>;
+  /** See `Volumes.prepareHandover`. */
+  prepareHandover(volume: InstanceVolume): Promise<Handover | undefined>;
   /** Undoes a restore that a lost member left unfinished, and links the volume on this member. */
   takeOver(volume: InstanceVolume, formerMember: number): Promise<void>;
   /** Whether one member at a time holds a volume of the shared pool. */

@@ -15,6 +15,7 @@ import {
   type VolumeKey,
 } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
+import type { Handover } from '@incus/drivers/storage/contract/handover.js';
 import type { Fill, PoolSpec, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
@@ -176,6 +177,11 @@ export class InstanceVolumesService implements InstanceVolumes {
     this.links.unlink(volume, driver.volumes.path(spec, refOf(volume)));
     this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
     await driver.volumes.deactivate(spec, refOf(volume));
+  }
+
+  async prepareHandover(volume: InstanceVolume): Promise<Handover | undefined> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    return driver.volumes.prepareHandover?.(spec, refOf(volume));
   }
 
   async takeOver(volume: InstanceVolume, formerMember: number): Promise<void> {

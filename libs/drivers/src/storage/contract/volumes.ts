@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { invalid } from '@incus/base/fault.js';
+import type { Handover } from './handover.js';
 import type { Config, CopySource, Fill, PoolSpec, SnapshotRef, VolumeContent, VolumeRef, VolumeSpec, VolumeType } from './specs.js';
 
 /** A change that removes a volume, its content or a snapshot, or moves it away from its path. */
@@ -35,6 +36,8 @@ export interface Volumes {
    * {@link activate} takes it again.
    */
   surrender?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /** On both members, before an instance's volume goes from one to the other: begins the work that needs no lock and writes nothing. */
+  prepareHandover?(pool: PoolSpec, volume: VolumeRef): Promise<Handover | undefined>;
   /**
    * In a pool where one member holds each volume: lets a VM on this member open the disk of a different member's volume. The files beside
    * the disk are a copy. The loan ends with {@link deactivate}, or becomes this member's hold with {@link activate} when the row has moved.

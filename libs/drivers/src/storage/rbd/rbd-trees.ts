@@ -6,6 +6,7 @@ import { sharedRead } from '@incus/base/shared-read.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import { diskAt, emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
 import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
+import type { Handover } from '../contract/handover.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { disksOf, FOLDERS, makeFolders, STAGING, volumePath } from '../layout/volume-layout.js';
@@ -16,9 +17,10 @@ import { ImageContent } from './image-content.js';
 import { OsdPool } from './osd-pool.js';
 import { RbdDisks } from './rbd-disks.js';
 import { RbdFiles } from './rbd-files.js';
+import { RbdHandovers } from './rbd-handovers.js';
 import type { RbdParts } from './rbd-images.js';
 import { isStaged, isZombieImage, newZombieImage, placeholderOf, volumesOfImage } from './rbd-names.js';
-import { type HeldPart, RbdVolumes } from './rbd-volumes.js';
+import { type HeldPart, type KnownSnapshots, RbdVolumes } from './rbd-volumes.js';
 import { Zombies } from './zombies.js';
 
 /** How long a member that answers gets to let go of a volume that the database has moved. */
@@ -28,6 +30,7 @@ const HANDOVER_MS = 30_000;
 export class RbdTrees extends TreesWithDisks {
   readonly movesSnapshotsTogether = true;
   private readonly volumes: RbdVolumes;
+  private readonly handovers: RbdHandovers;
   private readonly sharedImages = sharedRead(() => this.images());
 
   private constructor(
@@ -39,6 +42,7 @@ export class RbdTrees extends TreesWithDisks {
   ) {
     super(pool, rbdFiles, rbdDisks, rbdFiles, onProblem);
     this.volumes = new RbdVolumes(pool, parts, rbdFiles, rbdDisks);
+    this.handovers = new RbdHandovers(this.volumes, parts.held, onProblem);
   }
 
   static of(pool: PoolSpec, copier: Copier, onProblem: OnProblem): RbdTrees {
@@ -80,11 +84,18 @@ export class RbdTrees extends TreesWithDisks {
     await this.parts.held.renames.undo();
     await this.volumes.inTurn(volume, async () => {
       if (await this.volumes.isHere(volume)) return;
+      const known = this.handovers.use(volume);
       // The lock may have been broken, and then the mapping is useless.
-      if (this.volumes.hasTraces(volume) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
+      if (known === undefined && this.volumes.hasTraces(volume) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
       const stored = this.pool.storedVolume?.(volume);
-      if (stored !== undefined) await this.take(stored, await this.sharedImages(), HANDOVER_MS);
+      if (stored === undefined) return;
+      await this.take(stored, known === undefined ? await this.sharedImages() : new Set(known.keys()), HANDOVER_MS, known);
     });
+  }
+
+  /** See `Volumes.prepareHandover`. */
+  prepareHandover(volume: VolumeRef): Handover {
+    return this.handovers.prepare(volume);
   }
 
   /** See `Volumes.borrow`. */
@@ -243,9 +254,9 @@ export class RbdTrees extends TreesWithDisks {
     return this.arrange(places, disks);
   }
 
-  private async take(volume: VolumeRef, images: ReadonlySet<string>, patienceMs: number): Promise<void> {
+  private async take(volume: VolumeRef, images: ReadonlySet<string>, patienceMs: number, known?: KnownSnapshots): Promise<void> {
     const path = volumePath(this.pool, volume);
-    const taken = await this.volumes.take(volume, images, patienceMs).catch((error: unknown) => {
+    const taken = await this.volumes.take(volume, images, patienceMs, known).catch((error: unknown) => {
       throw faultFrom(`Failed to take over volume "${volume.diskName}"`, error);
     });
     const disks = taken.filter(({ trees }) => trees === this.rbdDisks).flatMap((part) => [part.path, ...part.others]);
@@ -255,6 +266,7 @@ export class RbdTrees extends TreesWithDisks {
 
   private async leave(volume: VolumeRef): Promise<void> {
     await this.damaged.delete(volumePath(this.pool, volume));
+    this.handovers.forget(volume);
     await this.volumes.leave(volume);
   }
 

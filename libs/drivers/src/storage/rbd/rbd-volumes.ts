@@ -24,6 +24,9 @@ export interface HeldPart extends Part {
   readonly others: readonly string[];
 }
 
+/** The names of snapshots, by image. */
+export type KnownSnapshots = ReadonlyMap<string, readonly string[]>;
+
 /** Brings volumes to this member, and lets them go. The database says whose a volume is, and its locks say who has not let go yet. */
 export class RbdVolumes {
   /** Paths of volumes whose directories are complete. */
@@ -87,9 +90,9 @@ export class RbdVolumes {
 
   /**
    * Locks the volume's images, finishes what a crash interrupted on any member, and makes their directories. Nothing is mounted yet.
-   * @param images All of the OSD pool. @returns nothing for a volume that is not in Ceph
+   * @param images Of the OSD pool. @returns nothing for a volume that is not in Ceph
    */
-  async take(volume: VolumeRef, images: ReadonlySet<string>, patienceMs: number): Promise<HeldPart[]> {
+  async take(volume: VolumeRef, images: ReadonlySet<string>, patienceMs: number, known?: KnownSnapshots): Promise<HeldPart[]> {
     const { osd, held, zombies } = this.parts;
     const isDisk = (volume.content ?? 'filesystem') !== 'filesystem';
     const wanted = this.possibleParts(volume).filter(
@@ -99,7 +102,8 @@ export class RbdVolumes {
     const found = await settledAll(
       wanted.map(async (part) => {
         await held.claim(part.image, claim);
-        return { ...part, snapshots: new Set(((await osd.snapshots(part.image)) ?? []).map(({ name }) => name)) };
+        const snapshots = known?.get(part.image) ?? ((await osd.snapshots(part.image)) ?? []).map(({ name }) => name);
+        return { ...part, snapshots: new Set(snapshots) };
       }),
     );
     await this.finishMarks(found);
@@ -129,7 +133,13 @@ export class RbdVolumes {
     }
   }
 
-  private possibleParts(volume: VolumeRef): Part[] {
+  /** Whether this member holds all images of an instance, and no change of them is unfinished. */
+  isSettled(volume: VolumeRef): boolean {
+    const isSettled = ({ trees, path, image }: Part): boolean => this.parts.held.isLocked(image) && !existsSync(trees.formerOf(path));
+    return this.here.has(volumePath(this.pool, volume)) && this.possibleParts(volume).every(isSettled);
+  }
+
+  possibleParts(volume: VolumeRef): Part[] {
     return (volume.type === 'container' ? [this.files] : [this.files, this.disks]).map((trees) => {
       const path = volumePath(trees.pool, volume);
       return { trees, path, image: trees.placeAt(path).image };

@@ -18,6 +18,7 @@ import type {
   VolumeSpec,
   VolumeType,
 } from '../contract/specs.js';
+import type { Handover } from '../contract/handover.js';
 import type { PlannedChange, Volumes } from '../contract/volumes.js';
 import { checkLayout } from '../layout/layout-check.js';
 import { isReplicaName } from '../layout/replica-names.js';
@@ -78,6 +79,10 @@ export class TreeVolumes implements Volumes {
   async surrender(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await this.endFileServers(pool, volume);
     await (await this.parts.pools.trees(pool)).surrender?.(volume);
+  }
+
+  async prepareHandover(pool: PoolSpec, volume: VolumeRef): Promise<Handover | undefined> {
+    return (await this.parts.pools.trees(pool)).prepareHandover?.(volume);
   }
 
   async borrow(pool: PoolSpec, volume: VolumeRef): Promise<void> {

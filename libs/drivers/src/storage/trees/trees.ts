@@ -1,4 +1,5 @@
 import type { VolumeDisk } from '../../disk/disk-file.js';
+import type { Handover } from '../contract/handover.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { CopySource, VolumeRef, VolumeSpec } from '../contract/specs.js';
 
@@ -72,6 +73,8 @@ export interface Trees {
   locate?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.surrender`. */
   surrender?(volume: VolumeRef): Promise<void>;
+  /** See `Volumes.prepareHandover`. */
+  prepareHandover?(volume: VolumeRef): Handover;
   /** See `Volumes.borrow`. */
   borrow?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.lend`. */

@@ -1,0 +1,74 @@
+/** The target of an evacuation maps a volume while its guest shuts down. The guest's shutdown waits for the test. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { CephMembers } from '../fixtures/ceph-members.js';
+import { until } from '../fixtures/until.js';
+
+jest.setTimeout(300_000);
+
+const INITTAB = "::shutdown:/bin/sh -c 'until [ -e /go ]; do sleep 1; done; echo last >/note'\n";
+
+let cluster: CephMembers;
+const mappings = (member: number, count: number): Promise<unknown> =>
+  until(() => cluster.member(member).clients.devices.length === count, 20_000, `${count} mappings on m${member}`);
+
+async function evacuate(duringShutdown: () => unknown): Promise<number> {
+  const { daemon } = cluster.member(0);
+  const evacuation = daemon.incusInBackground(['cluster', 'evacuate', 'm0', '--force']);
+  await mappings(1, 1);
+  expect(cluster.incus('list --format csv --columns L')).toBe('m0');
+  await duringShutdown();
+  writeFileSync(join(daemon.dir, 'storage-pools/shared/containers/c1/rootfs/go'), '');
+  return evacuation;
+}
+
+beforeAll(async () => {
+  cluster = await CephMembers.start(2);
+});
+
+beforeEach(async () => {
+  cluster.incus('init busybox c1 --target m0 --config boot.host_shutdown_timeout=200');
+  cluster.member(0).daemon.ok(['file', 'push', '-', 'c1/etc/inittab'], { input: INITTAB });
+  cluster.member(0).daemon.ok(['file', 'push', '-', 'c1/note'], { input: 'first' });
+  cluster.incus('snapshot create c1 first');
+  cluster.incus('start c1');
+  await mappings(1, 0);
+});
+
+afterEach(() => {
+  cluster.member(0).daemon.incus(['delete', '--force', 'c1']);
+  cluster.incus('query --wait --request POST /1.0/cluster/members/m0/state --data', '{"action":"restore","mode":"skip"}');
+});
+
+afterAll(() => cluster.dispose());
+
+test('the early mapping shows the last writes of the guest, and its snapshots', async () => {
+  const { clients } = cluster.member(1);
+  let early: string[] = [];
+  expect(await evacuate(() => (early = clients.addresses))).toBe(0);
+  expect(clients.addresses).toEqual(early);
+  expect(cluster.incus('exec c1 -- cat /note')).toBe('last');
+  cluster.incus('snapshot restore c1 first');
+  expect(cluster.incus('exec c1 -- cat /note')).toBe('first');
+  expect(await cluster.ceph.blocklist()).toEqual([]);
+});
+
+test('the early mapping is not used without a receipt from the source', async () => {
+  const [{ daemon }, { clients }] = [cluster.member(0), cluster.member(1)];
+  expect(await evacuate(() => daemon.crash())).toBe(1);
+  const early = clients.addresses;
+  await daemon.launch();
+  await until(() => daemon.incus(['move', 'c1', '--target', 'm1']).status === 0, 20_000, 'the move', 500);
+  expect(cluster.incus('file pull c1/note -')).toBe('last');
+  expect(clients.addresses).not.toEqual(early);
+});
+
+test('the target unmaps the volume of an instance that is deleted instead', async () => {
+  const { daemon } = cluster.member(0);
+  expect(await evacuate(() => daemon.crash())).toBe(1);
+  await daemon.launch();
+  await until(() => daemon.incus(['delete', '--force', 'c1']).status === 0, 20_000, 'the deletion', 500);
+  await mappings(1, 0);
+  expect(cluster.blockingCalls()).toBe('');
+});
