@@ -116,6 +116,8 @@ export class TestCeph {
       'osd pool default pg num': 8,
       'osd pool default pgp num': 8,
       'osd pool default pg autoscale mode': 'off',
+      // A placement group without replicas stays `laggy` for good once its lease has expired, by default after 16 s of SIGSTOP.
+      'osd pool default read lease ratio': 100,
       'osd crush chooseleaf type': 0,
       'mon allow pool size one': true,
       'mon allow pool delete': true,
