@@ -33,6 +33,7 @@ export class IntentLog {
     steps: (undo: Undo) => Promise<void>,
     finish: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
+    this.forgetSettled();
     this.local.noteVolumeIntent(volume, intent);
     try {
       await Undo.run(steps);
@@ -82,6 +83,13 @@ export class IntentLog {
       const noted = this.noted().find(isDue);
       if (noted !== undefined) await inTurn(noted, () => this.recover(isDue, complete));
     }
+  }
+
+  /** New work may write the same note as a failed recovery had, and must not be taken for it. */
+  private forgetSettled(): void {
+    if (this.failed.size === 0) return;
+    const open = new Set(this.noted().map((noted) => JSON.stringify(noted)));
+    for (const key of this.failed.keys()) if (!open.has(key)) this.failed.delete(key);
   }
 }
 
