@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -17,6 +19,7 @@ export const FOREIGN_CASES: readonly Case[] = [
   { name: "foreign: the operator's subvolumes stay, and a container's go with it", kinds: ['btrfs'], run: subvolumes },
   { name: 'foreign: a subvolume name or a backup cannot block a removal', kinds: ['btrfs'], run: forgedSubvolumes },
   { name: 'foreign: LVM snapshots stay', kinds: ['lvm', 'lvm-thick', 'lvmcluster'], run: lvmSnapshots },
+  { name: 'foreign: a copy of its mount does not keep a volume', kinds: ['ceph', 'lvm', 'lvmcluster'], run: mountCopies },
 ];
 
 export const SMALL = { size: '16MiB' };
@@ -189,4 +192,17 @@ async function lvmSnapshots(bed: Bed): Promise<void> {
     }
     await other.remove();
   });
+}
+
+async function mountCopies(bed: Bed): Promise<void> {
+  const volume = await bed.custom('default_v', SMALL);
+  const stranger = spawn('unshare', ['--mount', '--propagation=private', 'sh', '-c', 'echo; exec cat']);
+  try {
+    await once(stranger.stdout, 'data');
+    await bed.removeVolume(volume);
+    assert.deepEqual(await bed.driver.volumes.list(bed.pool), []);
+  } finally {
+    stranger.stdin.end();
+    await once(stranger, 'exit');
+  }
 }

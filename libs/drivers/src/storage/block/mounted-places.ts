@@ -1,11 +1,12 @@
 import { existsSync, mkdirSync } from 'node:fs';
-import { readdir, rmdir } from 'node:fs/promises';
+import { readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifPresent } from '../../host/if-present.js';
 import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../../host/mount.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
-import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING } from '../layout/volume-layout.js';
+import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING, stagingPath } from '../layout/volume-layout.js';
 
 /**
  * Pools whose trees are file systems of their own: each has a directory in the pool, on which it is mounted. What there is, the file
@@ -41,6 +42,23 @@ export async function mountedType(path: string): Promise<string | undefined> {
 /** Unmounts everything at and below a path. A busy mount is detached lazily. */
 export async function unmountPlace(path: string): Promise<void> {
   for (const point of await mountPointsBelow(path)) await unmountFileSystem(point);
+}
+
+/**
+ * After {@link unmountPlace}, before the device is removed or released. A program with a mount namespace of its own, such as the rsync of a
+ * different volume, keeps its copy of the mount unless unmounts propagate to it. The kernel drops all copies when their mount point
+ * is replaced.
+ */
+export async function dropMountCopies(pool: Pick<PoolSpec, 'path'>, path: string): Promise<void> {
+  if (!existsSync(path)) return;
+  const fresh = stagingPath(pool.path, 'place');
+  try {
+    makePlace(fresh);
+    await rename(fresh, path);
+  } catch {
+    // The directory holds files, or the disk is full. If a copy remains, the next step reports the device as busy.
+    await ifPresent(rmdir(fresh));
+  }
 }
 
 /** Removes the directory of a tree that is gone, or was never there. */

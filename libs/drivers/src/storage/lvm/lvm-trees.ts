@@ -22,7 +22,7 @@ import {
   usedBytesAt,
   XFS_BYTES_MIN,
 } from '../block/file-systems.js';
-import { isMountPoint, makePlace, mountedType, unmountPlace } from '../block/mounted-places.js';
+import { dropMountCopies, isMountPoint, makePlace, mountedType, unmountPlace } from '../block/mounted-places.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
@@ -206,6 +206,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
   async discard(path: string): Promise<void> {
     if (!existsSync(path)) return;
     await this.hide(path);
+    await dropMountCopies(this.pool, path);
     await this.freeSnapshots(path);
     try {
       await lvm('lvremove', '--force', this.nameOf(path));
