@@ -1,4 +1,5 @@
 import { Fault, notFound } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
@@ -70,6 +71,8 @@ export class TreeRestores {
     const former = this.formerPath(pool, volume);
     if (this.pools.stranded.has(former))
       throw new Fault('internal', `Volume "${volume.diskName}" was not put back after an interrupted restore`);
+    // After a restore that failed both ways, the former content is the only one.
+    if ((await exists(former)) && !(await exists(volumePath(pool, volume)))) return this.undo(pool, volume);
     await trees.discard(former);
   }
 
@@ -107,12 +110,15 @@ export class TreeRestores {
     await this.requireFinished(pool, snapshot);
     await checkChange(trees, pool, snapshot, { action: 'restore' });
     await this.withFormer(pool, snapshot, async (path) => trees.rollBack?.(snapshotPath(pool, snapshot), path));
-    try {
-      await this.check.admit(pool, snapshot, volumePath(pool, snapshot), 'pool');
-    } catch (error) {
-      await this.undo(pool, snapshot);
-      throw error;
-    }
+    await this.orUndo(pool, snapshot, () => this.check.admit(pool, snapshot, volumePath(pool, snapshot), 'pool'));
+  }
+
+  /** If the way back fails too, the error says so, and the daemon keeps its note of the restore. */
+  private async orUndo(pool: PoolSpec, volume: VolumeRef, step: () => Promise<unknown>): Promise<void> {
+    await Undo.run((undo) => {
+      undo.add('put the previous content back', () => this.undo(pool, volume));
+      return step();
+    });
   }
 
   private async exchange(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
@@ -127,13 +133,11 @@ export class TreeRestores {
     const trees = await this.pools.trees(pool);
     await this.files.end(path);
     await trees.move(path, former);
-    try {
+    await Undo.run(async (undo) => {
+      undo.add('put the previous content back', () => trees.move(former, path));
       await fill(path);
       this.replacedAt.set(path, Date.now());
-    } catch (error) {
-      await trees.move(former, path);
-      throw error;
-    }
+    });
   }
 
   /** Applies the volume's quota and keys to its new tree, which starts without them. */
@@ -145,13 +149,10 @@ export class TreeRestores {
     const bytes = await limits.limitOf(path);
     await work();
     const stored = pool.storedVolume?.(volume);
-    try {
+    await this.orUndo(pool, volume, async () => {
       if (stored !== undefined) await limits.configure?.(path, stored);
       if (bytes !== undefined && bytes !== (await limits.limitOf(path))) await limits.limit(path, bytes, stored);
-    } catch (error) {
-      await this.undo(pool, volume);
-      throw error;
-    }
+    });
   }
 
   /** The former content of an earlier restore may be the only good copy. The next start of the daemon decides which one stays. */
