@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { CephMembers } from '../fixtures/ceph-members.js';
-import { until } from '../fixtures/until.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
 
@@ -38,7 +38,6 @@ beforeEach(async () => {
 
 afterEach(() => {
   cluster.member(0).daemon.incus(['delete', '--force', 'c1']);
-  cluster.incus('query --wait --request POST /1.0/cluster/members/m0/state --data', '{"action":"restore","mode":"skip"}');
 });
 
 afterAll(() => cluster.dispose());
@@ -52,23 +51,16 @@ test('the early mapping shows the last writes of the guest, and its snapshots', 
   cluster.incus('snapshot restore c1 first');
   expect(cluster.incus('exec c1 -- cat /note')).toBe('first');
   expect(await cluster.ceph.blocklist()).toEqual([]);
+  cluster.incus('query --wait --request POST /1.0/cluster/members/m0/state --data', '{"action":"restore","mode":"skip"}');
 });
 
-test('the early mapping is not used without a receipt from the source', async () => {
-  const [{ daemon }, { clients }] = [cluster.member(0), cluster.member(1)];
-  expect(await evacuate(() => daemon.crash())).toBe(1);
-  const early = clients.addresses;
-  await daemon.launch();
-  await until(() => daemon.incus(['move', 'c1', '--target', 'm1']).status === 0, 20_000, 'the move', 500);
-  expect(cluster.incus('file pull c1/note -')).toBe('last');
-  expect(clients.addresses).not.toEqual(early);
-});
-
-test('the target unmaps the volume of an instance that is deleted instead', async () => {
+test('an evacuation continues after a crash of the source, and leaves one mapping', async () => {
   const { daemon } = cluster.member(0);
   expect(await evacuate(() => daemon.crash())).toBe(1);
   await daemon.launch();
-  await until(() => daemon.incus(['delete', '--force', 'c1']).status === 0, 20_000, 'the deletion', 500);
-  await mappings(1, 0);
+  await until(() => daemon.incus(['cluster', 'show', 'm0']).stdout.includes('status: Evacuated'), 20_000, 'the evacuation', SLOW_POLL_MS);
+  await until(() => cluster.incus('list --format csv --columns L') === 'm1', 20_000, 'the move', SLOW_POLL_MS);
+  expect(cluster.incus('file pull c1/note -')).toBe('last');
+  await Promise.all([mappings(0, 0), mappings(1, 1)]);
   expect(cluster.blockingCalls()).toBe('');
 });

@@ -12,11 +12,11 @@ const [OLD, NEW] = ['custom_default_old', 'custom_default_new'];
 const RENAME = `rbd rename remote/${OLD} remote/${NEW}`;
 const copyName = (from: string, to: string): string => `rados --pool=remote cp rbd_id.${from} rbd_id.${to}`;
 
-/** Runs the file `instead`, once, in place of a rename or a snapshot. Ceph then seems silent until the file `silent` is empty. */
+/** Runs the file `instead`, once, in place of the command that matches the file `pattern`. Ceph then seems silent until the file `silent` is empty. */
 const WRAPPER = `#!/bin/sh
 cd "$(dirname "$0")"
 PATH=\${PATH#*:}
-case "$*" in rename* | 'snap create'*) if [ -e instead ]; then sh -e instead "$@" || exit; mv instead silent; fi ;; esac
+if [ -e instead ] && echo "$*" | grep -qEf pattern; then sh -e instead "$@" || exit; mv instead silent; fi
 if [ -s silent ]; then echo '(110) Connection timed out' >&2; exit 110; fi
 exec rbd "$@"
 `;
@@ -27,6 +27,14 @@ let daemon: TestDaemon;
 
 const file = (name: string): string => join(ceph.folder, 'bin', name);
 const ok = (words: string, input = ''): string => daemon.ok(words.split(' '), { client: 'ours', input });
+
+function timeOut(words: string, pattern: string, script = 'rbd "$@"'): void {
+  writeFileSync(file('pattern'), pattern);
+  writeFileSync(file('instead'), script);
+  expect(daemon.incus(words.split(' ')).stderr).toContain('did not answer');
+}
+
+const answerAgain = (): void => writeFileSync(file('silent'), '');
 
 beforeAll(async () => {
   ceph = await TestCeph.start();
@@ -53,23 +61,51 @@ test.each([
   ['everything', RENAME, false],
   ['everything, and the daemon is killed', RENAME, true],
 ])('a volume keeps its name and data when Ceph has applied %s', async (_, script, isKilled) => {
-  writeFileSync(file('instead'), script);
-  expect(daemon.incus(['storage', 'volume', 'rename', 'remote', 'old', 'new']).stderr).toContain('did not answer');
+  timeOut('storage volume rename remote old new', '^rename', script);
   if (isKilled) await daemon.crash();
-  writeFileSync(file('silent'), '');
+  answerAgain();
   if (isKilled) await daemon.launch();
   ok('storage volume snapshot create remote old');
   expect(ok('storage volume file pull remote old/note -')).toBe('kept');
   expect((await ceph.run('rados', 'ls', '--pool=remote')).match(/^rbd_id\.custom.*/gm)).toEqual([`rbd_id.${OLD}`]);
 });
 
-test('writes after a restore that timed out at its first step survive a restart', async () => {
+test.each([
+  ['snap create', 'newer'],
+  ['diff', 'newer'],
+  ['snap rename', 'older'],
+])('a restore that times out at "%s" leaves the %s content, and later writes stay', async (step, content) => {
+  ok('storage volume file push - remote old/note', 'older');
   ok('storage volume snapshot create remote old before');
-  writeFileSync(file('instead'), 'rbd "$@"');
-  expect(daemon.incus(['storage', 'volume', 'snapshot', 'restore', 'remote', 'old', 'before']).stderr).toContain('did not answer');
-  writeFileSync(file('silent'), '');
+  ok('storage volume file push - remote old/note', 'newer');
+  timeOut('storage volume snapshot restore remote old before', `^${step}`);
+  answerAgain();
+  ok('storage volume snapshot delete remote old before');
+  expect(ok('storage volume file pull remote old/note -')).toBe(content);
+  expect(await ceph.run('rbd', 'snap', 'ls', `remote/${OLD}`)).not.toContain('incus-ts');
   ok('storage volume file push - remote old/note', 'later');
   await daemon.stop();
   await daemon.launch();
   expect(ok('storage volume file pull remote old/note -')).toBe('later');
+});
+
+test('a VM keeps both images when the rename of the second times out', async () => {
+  ok('init v1 --empty --vm --storage remote --device root,size=16MiB');
+  timeOut('rename v1 v2', '^rename remote/virtual-machine_v1 ');
+  answerAgain();
+  ok('snapshot create v1 after');
+  for (const image of ['virtual-machine_v1', 'virtual-machine_v1.block'])
+    expect(await ceph.run('rbd', 'snap', 'ls', `remote/${image}`)).toContain('snapshot_after');
+});
+
+test('a rename that a different member has repeated stays', async () => {
+  timeOut('storage volume rename remote old new', '^rename');
+  await daemon.crash();
+  answerAgain();
+  const { id } = JSON.parse(await ceph.run('rbd', 'info', `remote/${NEW}`, '--format=json')) as { readonly id: string };
+  await ceph.run('rados', '--pool=remote', 'rm', `incus-ts.holder.${id}`);
+  await ceph.run('rados', '--pool=remote', 'lock', 'get', `incus-ts.holder.${id}`, 'holder', '--lock-cookie=2');
+  await daemon.launch();
+  ok('snapshot create v1');
+  expect(await ceph.run('rbd', 'ls', 'remote')).toContain(NEW);
 });

@@ -65,6 +65,8 @@ export class TreesWithDisks implements Trees, TreeLimits {
   protected readonly damaged: DamagedTrees;
   /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
+  /** By the former path: see {@link rejoinDisk}. */
+  private readonly halfRenamed = new Map<string, () => Promise<void>>();
   /** The future volume of each staged tree, if known. */
   protected readonly planned = new Map<string, VolumeSpec>();
 
@@ -315,6 +317,12 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return true;
   }
 
+  /** After a failed rename that could not give the disk its name back. */
+  protected async rejoinDisk(path: string): Promise<void> {
+    await this.halfRenamed.get(path)?.();
+    this.halfRenamed.delete(path);
+  }
+
   /** Takes back what was done to a disk alone. */
   private async settle({ from, to }: Step): Promise<boolean> {
     const path = join(this.pool.path, to);
@@ -382,8 +390,14 @@ export class TreesWithDisks implements Trees, TreeLimits {
       rmSync(note);
       return result;
     } catch (error) {
-      await this.settle(step);
-      rmSync(note, { force: true });
+      const undo = async (): Promise<void> => {
+        await this.settle(step);
+        rmSync(note, { force: true });
+      };
+      await undo().catch((failure: unknown) => {
+        if (from !== undefined && dirname(from) === dirname(to)) this.halfRenamed.set(from, undo);
+        throw failure;
+      });
       throw error;
     }
   }

@@ -1,8 +1,14 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { readNote, writeNote } from '../../host/note-file.js';
+import type { PoolSpec } from '../contract/specs.js';
+import { HOLDS } from '../layout/volume-layout.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import type { ImageLocks } from './image-locks.js';
 import type { OsdPool } from './osd-pool.js';
+import { volumesOfImage } from './rbd-names.js';
 
 interface Rename {
   /** Of the image. A rename keeps it. */
@@ -15,16 +21,20 @@ const SUFFIX = '.rename';
 
 /** Ceph may apply a rename whose command has timed out. The caller has reported a failure, so the image gets its name back. */
 export class DoubtfulRenames {
+  private readonly directory: string;
   private readonly open = new Map<string, Rename>();
-  private undoing: Promise<void> | undefined;
+  private readonly turns = new KeyedTurns();
 
   constructor(
-    private readonly directory: string,
+    private readonly pool: PoolSpec,
     private readonly osd: OsdPool,
-  ) {}
+    private readonly locks: ImageLocks,
+  ) {
+    this.directory = join(pool.path, HOLDS);
+  }
 
   async rename(rename: Rename): Promise<void> {
-    await this.undo();
+    await this.undo(rename.from, rename.to);
     try {
       await this.osd.rename(rename.from, rename.to);
     } catch (error) {
@@ -37,32 +47,37 @@ export class DoubtfulRenames {
   }
 
   /** Undoes those of an earlier daemon. @returns whether there were any */
-  async recover(): Promise<boolean> {
+  async recover(onProblem: OnProblem): Promise<boolean> {
     const files = (await readdir(this.directory)).filter((name) => name.endsWith(SUFFIX)).map((name) => join(this.directory, name));
     for (const file of files) {
       const rename = await readNote<Rename>(file);
       if (rename === undefined) await rm(file);
       else this.open.set(file, rename);
     }
-    await this.undo();
+    for (const { from } of this.open.values())
+      await reporting(onProblem, `Failed to undo the rename of RBD image "${from}". Its next use tries again`, () => this.undo(from));
     return files.length > 0;
   }
 
   /** Call before an image is used by its name. @throws Fault `unavailable` while Ceph is silent */
-  async undo(): Promise<void> {
-    if (this.open.size > 0) await (this.undoing ??= this.undoAll().finally(() => (this.undoing = undefined)));
-  }
-
-  private async undoAll(): Promise<void> {
+  async undo(...images: readonly string[]): Promise<void> {
     for (const [file, rename] of this.open) {
-      await this.undoOne(rename);
-      await rm(file, { force: true });
-      this.open.delete(file);
+      if (!images.includes(rename.from) && !images.includes(rename.to)) continue;
+      await this.turns.run(file, async () => {
+        if (this.open.get(file) !== rename) return;
+        await this.undoOne(rename);
+        await rm(file, { force: true });
+        this.open.delete(file);
+      });
     }
   }
 
   /** `rbd rename` adds the new name, changes the pool's list, and removes the old name. It may have stopped after any of these. */
   private async undoOne({ id, from, to }: Rename): Promise<void> {
+    // A different member may have taken the volume since, and renamed it with success.
+    const holder = await this.locks.holderOf(id);
+    const isTaken = holder !== undefined && holder.member !== (this.pool.member ?? '');
+    if (isTaken || volumesOfImage(to).some((volume) => this.pool.sharing?.isElsewhere(volume))) return;
     const listed = (await this.osd.list()) ?? [];
     const isOwn = async (image: string): Promise<boolean> => (await this.osd.info(image))?.id === id;
     for (const image of [from, to]) if (!listed.includes(image) && (await isOwn(image))) await this.osd.removeUnlistedName(image);

@@ -73,7 +73,7 @@ export class HeldImages {
   ) {
     this.locks = new ImageLocks(osd);
     this.directory = join(pool.path, HOLDS);
-    this.renames = new DoubtfulRenames(this.directory, osd);
+    this.renames = new DoubtfulRenames(pool, osd, this.locks);
   }
 
   /** The mappings of an earlier daemon, by image ID, until {@link map} adopts them or {@link releaseUnused} ends them. */

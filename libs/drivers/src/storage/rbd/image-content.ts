@@ -24,6 +24,12 @@ export class ImageContent {
     if (bytesOf(device) !== bytes) throw new Fault('internal', `The kernel has not noticed the new size of RBD image "${image}"`);
   }
 
+  /** Gives the image the size of its device again: the kernel does not notice a resize whose command was killed. */
+  async confirmSize(image: string): Promise<void> {
+    const bytes = bytesOf(this.held.deviceOf(image));
+    if (((await this.osd.info(image))?.size ?? 0) < bytes) await this.osd.resize(image, bytes);
+  }
+
   /** Takes as long as reading what has changed since the snapshot. */
   async rollBack(image: string, snapshot: string): Promise<void> {
     const source = `${image}@${snapshot}`;

@@ -14,6 +14,7 @@ export interface RbdSnapshot {
 
 export interface RbdInfo {
   readonly id: string;
+  readonly size: number;
   readonly parent?: { readonly pool: string; readonly image: string; readonly snapshot: string };
 }
 

@@ -104,8 +104,10 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
   async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
     if (bytes === undefined) return;
     const [device, wanted] = [this.deviceOf(path), this.bytesFor(bytes, volume)];
+    const { kind, image } = this.placeAt(path);
+    if (kind !== 'staged' && wanted === bytesOf(device)) await this.parts.content.confirmSize(image);
     try {
-      await resizeFileSystem(device, path, wanted, () => this.parts.content.resize(this.placeAt(path).image, wanted));
+      await resizeFileSystem(device, path, wanted, () => this.parts.content.resize(image, wanted));
     } finally {
       await this.attach(device, path, volume);
     }

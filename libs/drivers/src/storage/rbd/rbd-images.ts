@@ -2,7 +2,7 @@ import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
-import { makePlace } from '../block/mounted-places.js';
+import { dropMountCopies, makePlace } from '../block/mounted-places.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import { FORMER, type PlacedPool, sourcePath, stagingPath, storedAt } from '../layout/volume-layout.js';
 import { commandLine } from '../trees/foreign-objects.js';
@@ -167,8 +167,9 @@ export abstract class RbdImages {
 
   /** Rolls an image back to one of the `MARKS`, and removes that. */
   async goBack(image: string, mark: string): Promise<void> {
-    await this.parts.content.rollBack(image, mark);
-    await this.parts.zombies.retireSnapshot(image, mark);
+    const { content, zombies } = this.parts;
+    const change = content.rollBack(image, mark).then(() => zombies.retireSnapshot(image, mark));
+    await this.changeMarks(image, change);
   }
 
   async discard(path: string): Promise<void> {
@@ -177,12 +178,13 @@ export abstract class RbdImages {
     const { kind, image, snapshot } = this.placeAt(path);
     const isReplaced = kind === 'volume' && existsSync(this.formerOf(path));
     if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
-    await held.renames.undo();
+    await held.renames.undo(image);
     await this.hide(path);
+    await dropMountCopies(this.pool, path);
     this.sealed.delete(path);
     if (kind === 'snapshot') await zombies.retireSnapshot(image, snapshot);
     else if (kind === 'former') await zombies.retireSnapshot(image, MARKS.former);
-    else if (isReplaced) await osd.renameSnapshot(image, MARKS.former, MARKS.undo);
+    else if (isReplaced) await this.changeMarks(image, osd.renameSnapshot(image, MARKS.former, MARKS.undo));
     else await this.orReach(path, () => held.releaseForGood(image, () => zombies.retireImage(image)));
     if (readdirSync(path).length === 0) rmdirSync(path);
     else await removeTree(path);
@@ -295,8 +297,12 @@ export abstract class RbdImages {
 
   private async setMark(image: string, mark: string): Promise<void> {
     await this.parts.content.requireUnused(image);
-    await this.parts.osd.snapshot(image, mark).catch((error: unknown) => {
-      // Ceph may have the mark even so. It must go before the next write, because whoever finds it rolls back to it.
+    await this.changeMarks(image, this.parts.osd.snapshot(image, mark));
+  }
+
+  /** Ceph may have applied a change that failed. The marks are then read again before the next write, because a later reader would roll back. */
+  private async changeMarks(image: string, change: Promise<void>): Promise<void> {
+    await change.catch((error: unknown) => {
       this.parts.held.distrust(image);
       throw error;
     });
@@ -311,7 +317,7 @@ export abstract class RbdImages {
   private async replaced(path: string, volume?: VolumeSpec): Promise<void> {
     const { image } = this.placeAt(path);
     await this.prepareClone(this.parts.held.deviceOf(image));
-    await this.parts.osd.renameSnapshot(image, MARKS.undo, MARKS.former);
+    await this.changeMarks(image, this.parts.osd.renameSnapshot(image, MARKS.undo, MARKS.former));
     makePlace(path);
     await this.reach(path, volume ?? storedAt(this.pool, path));
   }

@@ -59,7 +59,7 @@ export class RbdTrees extends TreesWithDisks {
     makeFolders(this.pool);
     await this.unmountAllBut((volume) => this.volumes.ownerOf(volume) !== 'other');
     await held.load();
-    if (await held.renames.recover()) images = await this.images();
+    if (await held.renames.recover(this.onProblem)) images = await this.images();
     for (let isChanged = true; isChanged; images = isChanged ? await this.images() : images) {
       await this.discardStaged(images);
       isChanged = await this.arrangeTaken(await this.takeAll(images), images);
@@ -72,7 +72,7 @@ export class RbdTrees extends TreesWithDisks {
   async unmount(): Promise<void> {
     await unmountPlace(this.pool.path);
     await this.parts.held.load();
-    await this.parts.held.renames.recover();
+    await this.parts.held.renames.recover(this.onProblem);
     await this.parts.held.releaseUnused(true);
     await this.discardStaged(new Set(await this.parts.osd.list()));
     await this.collectZombies();
@@ -81,8 +81,8 @@ export class RbdTrees extends TreesWithDisks {
 
   /** See `Trees.locate`. */
   async locate(volume: VolumeRef): Promise<void> {
-    await this.parts.held.renames.undo();
     await this.volumes.inTurn(volume, async () => {
+      await this.undoFailedRename(volume);
       if (await this.volumes.isHere(volume)) return;
       const known = this.handovers.use(volume);
       // The lock may have been broken, and then the mapping is useless.
@@ -264,7 +264,13 @@ export class RbdTrees extends TreesWithDisks {
     if (taken.length > 0) await this.reach(path).catch((error: unknown) => this.damaged.add(path, error));
   }
 
+  private async undoFailedRename(volume: VolumeRef): Promise<void> {
+    await this.parts.held.renames.undo(...this.volumes.possibleParts(volume).map(({ image }) => image));
+    await this.rejoinDisk(volumePath(this.pool, volume));
+  }
+
   private async leave(volume: VolumeRef): Promise<void> {
+    await this.undoFailedRename(volume);
     await this.damaged.delete(volumePath(this.pool, volume));
     this.handovers.forget(volume);
     await this.volumes.leave(volume);

@@ -3,7 +3,7 @@ import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { makePlace } from '../block/mounted-places.js';
+import { dropMountCopies, makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { removeTree } from '../trees/tree-removal.js';
@@ -122,12 +122,12 @@ export class RbdVolumes {
   /** Unmounts, unmaps and unlocks the volume, and removes its directories. Safe to repeat. @throws Fault `conflict` while it is in use */
   async leave(volume: VolumeRef): Promise<void> {
     const { held } = this.parts;
-    await held.renames.undo();
     this.here.delete(volumePath(this.pool, volume));
     for (const { trees, path, image } of this.possibleParts(volume)) {
       await held.requireAnswer(image);
       const places = [snapshotsPath(trees.pool, volume), trees.formerOf(path), path];
       for (const place of places) await trees.hide(place);
+      await dropMountCopies(this.pool, path);
       await held.release(image);
       for (const place of places) if (existsSync(place)) await rmdir(place).catch(() => removeTree(place));
     }
