@@ -23,6 +23,8 @@ const ok = (...args: string[]): string => daemon.ok(args, { client: 'ours' });
 const wrapper = (real: string): string => `#!/bin/sh
 cd "$(dirname "$0")"
 case "$*" in *--secret=*) [ -e silent ] && echo "(110) Connection timed out" >&2 && exit 110 ;; esac
+# A command from before the count does not count, although it may end later.
+[ -e left ] || exec ${real} "$@"
 ${real} "$@" || exit
 case "$1 $2" in 'metadata get' | 'bucket list') exit 0 ;; esac
 [ -e left ] || exit 0
