@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, tes
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
 import { Fault } from '@incus/base/fault.js';
+import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { FakeStep } from '@incus/drivers/storage/fake/fake-steps.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 
@@ -212,11 +213,17 @@ describe('a move', () => {
     ['was lost', 'pool', 'other'],
   ])('keeps the data when its commit goes unanswered and %s', async (_outcome, home, away) => {
     const commit = slice.store.transaction.bind(slice.store);
+    const silence = new Fault('unknown-outcome', 'no answer');
     const unanswered = jest.spyOn(slice.store, 'transaction').mockImplementation(async (work) => {
-      if (onDisk('other').length === 0) return commit(work);
-      unanswered.mockRestore();
-      if (home === 'other') await commit(work);
-      throw new Fault('unknown-outcome', 'no answer');
+      // The daemon's background work has transactions too.
+      const { result, isMove } = await commit(async (tx) => {
+        const done = { result: await work(tx), isMove: listStorageVolumes(tx, 'other').length > 0 };
+        if (done.isMove) unanswered.mockRestore();
+        if (done.isMove && home === 'pool') throw silence;
+        return done;
+      });
+      if (isMove) throw silence;
+      return result;
     });
     expect(await move({ pool: 'other' })).toBe('no answer');
     await slice.stop();
