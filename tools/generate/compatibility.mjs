@@ -44,7 +44,7 @@ const announcedOf70 = extensionsOf70.filter((name) => announced.includes(name));
 const withheld = extensionsOf70.filter((name) => !announced.includes(name));
 const additional = announced.filter((name) => !announcedOf70.includes(name));
 
-/** Written by `npm run test:storage`. @type {Record<string, { kernel: string, zfs: string, lvm: string }>} */
+/** Written by `npm run test:storage`. @type {Record<string, { kernel: string, zfs: string, lvm: string, ceph: string }>} */
 const testedPools = JSON.parse(readFileSync(join(root, 'test/storage/passed.generated.json'), 'utf8'));
 
 const text = `# Compatibility
@@ -77,15 +77,17 @@ ${table(['Feature', 'Methods'], missingRoutes)}
 
 ${readFileSync(join(import.meta.dirname, 'data/compatibility-notes.md'), 'utf8').trim()}
 
-## Tested versions of ZFS and LVM
+## Tested versions of ZFS, LVM and Ceph
 
 \`npm run test:storage\` runs the storage driver suite, including its crash tests, with these versions:
 
 ${table(
   ['Pools', 'Linux', 'Tools'],
-  Object.entries(testedPools)
-    .filter(([kind]) => !kind.startsWith('ceph'))
-    .map(([kind, { kernel, zfs, lvm }]) => [`\`${kind}\``, kernel, kind === 'zfs' ? `ZFS ${zfs}` : `LVM ${lvm}`]),
+  Object.entries(testedPools).map(([kind, { kernel, zfs, lvm, ceph }]) => [
+    `\`${kind}\``,
+    kernel,
+    kind === 'zfs' ? `ZFS ${zfs}` : kind.startsWith('ceph') ? `Ceph ${ceph}` : `LVM ${lvm}`,
+  ]),
 )}
 
 ## All API methods
