@@ -80,6 +80,8 @@ test.each([
   ok('storage volume file push - remote old/note', 'newer');
   timeOut('storage volume snapshot restore remote old before', `^${step}`);
   answerAgain();
+  // File access takes no turn, so the driver alone must settle the marks. The deletion then runs the daemon's recovery.
+  expect(ok('storage volume file pull remote old/note -')).toBe(content);
   ok('storage volume snapshot delete remote old before');
   expect(ok('storage volume file pull remote old/note -')).toBe(content);
   expect(await ceph.run('rbd', 'snap', 'ls', `remote/${OLD}`)).not.toContain('incus-ts');

@@ -19,6 +19,7 @@ type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop' |
 type Method = { [C in Contract]: `${C}.${keyof NonNullable<StorageDriver[C]> & string}` }[Contract];
 
 type BringsNoFiles =
+  | 'volumes.prepareHandover'
   | `pools.${string}`
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
@@ -27,7 +28,7 @@ type BringsNoFiles =
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */
-type BetweenMembers = 'volumes.prepareHandover' | `replicas.${string}`;
+type BetweenMembers = `replicas.${string}`;
 
 /** A VM's volume has no files of its user. `hole-cases.ts` tries the copy with a link. */
 type ForVmsOnly = `volumes.${'copyWithBlankDisk' | 'borrow' | 'lend'}`;
