@@ -102,8 +102,10 @@ export class EtcdGroup implements EngineGroup {
     for (const cable of this.members.flatMap(({ cables }) => cables)) cable.release();
   }
 
-  /** It shortens itself. */
-  async compact(): Promise<void> {}
+  /** It shortens itself. But the watch of an isolated member has the removed entries in its buffers, and would still deliver them. */
+  async compact(): Promise<void> {
+    for (const cable of this.members.flatMap(({ cables }) => cables)) cable.dropHeld();
+  }
 
   async close(): Promise<void> {
     await Promise.all(this.members.map(({ log }) => log.close()));
