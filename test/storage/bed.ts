@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdir, open, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, open, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
@@ -116,6 +116,16 @@ export class Bed {
     driver.pools.validate(asked.config);
     const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
     return new Bed(kind, place, driver, { ...filled, config: await driver.pools.create(filled) }, rows);
+  }
+
+  /** A further member of this shared pool, with a driver and a directory of its own. */
+  async join(member: string, database: Pick<PoolSpec, 'storedVolume' | 'sharing'>): Promise<Bed> {
+    const place = { ...this.place, folder: await mkdtemp(join(this.place.folder, `${member}-`)) };
+    const pool = { ...this.pool, ...database, member, path: join(place.folder, 'storage-pools', this.pool.name) };
+    const driver = await makeDriver(this.kind.driver, place.sidecar);
+    await mkdir(pool.path, { recursive: true });
+    await driver.pools.mount(pool);
+    return new Bed(this.kind, place, driver, pool, new Map());
   }
 
   /** Removes all volumes. */
@@ -242,8 +252,11 @@ const SECTOR_BYTES = 512;
 
 async function writeNote(disk: string, text: string): Promise<void> {
   const handle = await open(disk, 'r+');
-  await handle.write(Buffer.from(text.padEnd(SECTOR_BYTES)), 0, SECTOR_BYTES, NOTE_AT);
-  await handle.close();
+  try {
+    await handle.write(Buffer.from(text.padEnd(SECTOR_BYTES)), 0, SECTOR_BYTES, NOTE_AT);
+  } finally {
+    await handle.close();
+  }
 }
 
 export async function readNote(directory: string, volume: VolumeRef): Promise<string> {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Bed, KINDS, type Place } from './bed.js';
 import { CAPTURE_CASES } from './capture-cases.js';
+import { CEPH_MEMBER_CASES } from './ceph-member-cases.js';
 import { CEPHFS_CASES } from './cephfs-cases.js';
 import { CONTENT_CASES } from './content-cases.js';
 import { CRASHES } from './crashes.js';
@@ -81,6 +82,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       REPLICA_CASES,
       CONTENT_CASES,
       CAPTURE_CASES,
+      CEPH_MEMBER_CASES,
     ];
     const own = groups.flat().filter((one) => one.kinds?.includes(name) ?? true);
     const fitting = CASES.filter(({ needsLimits, needsDisks }) => (kind.hasLimits || !needsLimits) && (name !== 'ceph' || !needsDisks));
