@@ -112,3 +112,11 @@ test("a holder that was fenced after its last check leaves the blocklist, and it
   expect(commands).toEqual(['info', 'unmap', 'break', 'blocklist rm']);
   expect(locks.get('1')).toBe(FOREIGN);
 });
+
+test('after a failed command, an unmount needs a new answer from Ceph', async () => {
+  await holdForAMinute('1');
+  await held.isStillLocked('1');
+  held.distrust('1');
+  jest.spyOn(CephClient.prototype, 'run').mockRejectedValue(new Error('Ceph did not answer'));
+  await expect(held.requireAnswer('1')).rejects.toThrow('did not answer');
+});

@@ -33,6 +33,8 @@ interface Hold extends Mapping {
   confirmedAtMs: number | undefined;
   /** This mapping's lock as Ceph last reported it, which saves a query when it is dropped. */
   record?: Holder | undefined;
+  /** A command has failed, so earlier answers do not show that Ceph is there. */
+  isDistrusted?: boolean;
 }
 
 export interface Claim {
@@ -223,11 +225,15 @@ export class HeldImages {
 
   /** Makes the next use of the image release it and take it again. */
   distrust(image: string): void {
-    this.holdOf(image).confirmedAtMs = undefined;
+    const hold = this.holdOf(image);
+    hold.confirmedAtMs = undefined;
+    hold.isDistrusted = true;
   }
 
   /** Before an unmount, which would hang while Ceph is silent. A recent answer about any image will do. @throws Fault `unavailable` */
   async requireAnswer(image: string): Promise<void> {
+    const hold = this.holds.get(image);
+    if (hold?.isDistrusted === true) hold.record = await this.ownRecord(hold);
     if (!this.isLocked(image) || performance.now() - this.answeredAtMs < CONFIRMED_MS) return;
     this.answer ??= this.isStillLocked(image).finally(() => (this.answer = undefined));
     await this.answer;
