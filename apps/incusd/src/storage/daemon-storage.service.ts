@@ -7,6 +7,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore, VolumeIntent } from '@incus/db/local/local-store.js';
 import { ownerOfDependent } from '@incus/db/repositories/dependent-volumes.js';
+import { listNodes } from '@incus/db/repositories/nodes.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
@@ -219,8 +220,8 @@ export class DaemonStorageService {
     const { driver, spec } = this.mounts.usable(pool);
     if (driver.definition.capabilities(spec.config).onlyFileVolumes === true)
       throw notImplemented(`the server's images and backups in a pool of driver ${spec.driver}`);
-    // It would go to a different member when this one is offline for a while.
-    if (driver.definition.capabilities(spec.config).exclusive === true && spec.sharing?.hasOtherMembers() === true)
+    // It would go to a different member when this one is offline for a while. A witness counts, because it can admit such a member.
+    if (driver.definition.capabilities(spec.config).exclusive === true && this.store.readNow(listNodes).length > 1)
       throw notImplemented(`the server's images and backups in a cluster's pool of driver ${spec.driver}; use a local pool`);
     let content: string[];
     try {

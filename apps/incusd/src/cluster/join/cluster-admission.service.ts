@@ -148,7 +148,7 @@ export class ClusterAdmission {
   }
 
   private problemsOf(view: View, application: Application, fingerprint: string): string[] {
-    const pools = application.isWitness ? [] : listStoragePools(view, this.thisMember.id);
+    const pools = listStoragePools(view, this.thisMember.id);
     const own = daemonVolumeProblems(this.thisMember.name, this.local.config(), pools);
     return [...problemsOf(view, application, fingerprint, Date.now()), ...own];
   }
