@@ -13,6 +13,7 @@ import { packVolume } from '../../volumes/backups/volume-archive.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { instanceKey } from '../../access/qualified-names.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { describeForBackup } from '../listing/backup-description.js';
@@ -45,6 +46,7 @@ export class InstanceBackupKind implements BackupKind<InstanceRecord> {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(BackupSettlement) private readonly settlement: BackupSettlement,
     @Inject(DependentArchives) private readonly dependents: DependentArchives,
+    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
   ) {}
 
   settle(): Promise<void> {
@@ -73,7 +75,8 @@ export class InstanceBackupKind implements BackupKind<InstanceRecord> {
     return this.mounts.usable(this.specs.volumeOf(instance).pool).driver.backups !== undefined;
   }
 
-  pack(instance: InstanceRecord, order: PackOrder): Promise<void> {
+  async pack(given: InstanceRecord, order: PackOrder): Promise<void> {
+    const instance = await this.interrupted.withOwnFiles(given);
     if (order.rootOnly === true) return this.packWith(instance, order, { described: [], trees: [] });
     return this.dependents.packing(instance, order.withSnapshots, (dependents) => this.packWith(instance, order, dependents));
   }

@@ -39,6 +39,9 @@ export type Activity =
 /** These interrupt a backup or replication that reads the instance's disks, instead of being refused. */
 const URGENT: readonly Activity[] = ['start', 'restart', 'delete', 'move'];
 
+/** These always use the instance's files. Some updates and moves do not, and must work while the pool is silent. */
+const USING_FILES: readonly Activity[] = ['rename', 'snapshot', 'export'];
+
 /** Most operations on an instance are shorter than this. A stop or a move may take minutes. */
 const PATIENCE_MS = 5_000;
 
@@ -66,6 +69,8 @@ export class InstanceRuntime {
   leaseEpoch = '0';
   /** Waits until a member that has just rejoined has renewed its lease for instances on shared storage. It never rejects. */
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
+  /** Call inside the instance's turn, before its files are used: see `SnapshotRecovery.requireOwnFiles`. */
+  requireOwnFiles: (id: number) => Promise<void> = async () => undefined;
   /** Changed only within the instance's turn. */
   readonly trials = new Map<number, Trial>();
   private readonly listeners = new Set<(id: number) => void>();
@@ -102,6 +107,7 @@ export class InstanceRuntime {
       try {
         const held = this.nbdLocks.get(id);
         if (held?.refused.includes(activity)) await held.lock.requireReleased(URGENT.includes(activity) ? activity : undefined);
+        if (USING_FILES.includes(activity)) await this.requireOwnFiles(id);
         return await work();
       } finally {
         this.activities.delete(id);

@@ -5,6 +5,7 @@ import type { FileTree, FileTrees } from '../../files/file-tree.js';
 import { KeptConnections } from '../../files/kept-connections.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
@@ -17,13 +18,14 @@ export class InstanceFiles implements FileTrees {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @EventHubOf private readonly events: EventHub,
   ) {
     runtime.onChange((id) => void (runtime.isRunning(id) || this.kept.close(id)));
   }
 
   async find(caller: Caller, { name = '' }: Readonly<Record<string, string>>): Promise<FileTree> {
-    const instance = await this.instances.record(caller, name);
+    const instance = await this.interrupted.withOwnFiles(await this.instances.record(caller, name));
     const isRunning = this.runtime.isRunning(instance.id);
     return {
       connect: () => this.runtime.driver(instance.type).openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict } from '@incus/base/fault.js';
+import { conflict, faultFrom } from '@incus/base/fault.js';
 import type { LocalStore, NotedIntent } from '@incus/db/local/local-store.js';
 import { findInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
@@ -28,7 +28,9 @@ export class SnapshotRecovery {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
-  ) {}
+  ) {
+    runtime.requireOwnFiles = (id) => this.requireOwnFiles(id);
+  }
 
   /** The rows decide the outcome. Frozen guests are left to {@link thaw}, which runs after the running guests have been found. */
   async settle(noted: NotedIntent): Promise<void> {
@@ -78,15 +80,12 @@ export class SnapshotRecovery {
       if (isOfInstance(noted) && noted.project === project && noted.name === name && isSettled(noted)) await this.settle(noted);
   }
 
-  /**
-   * Brings back the files that belong to the row, if a rollback has failed to. Must be called inside the instance's turn. In a shared pool it
-   * also removes the former files of a committed restore: the next member would bring them back, and so discard all later writes.
-   */
-  async undoFailedRestore({ project, name }: Pick<InstanceVolume, 'project' | 'name'>): Promise<void> {
-    const isOwn = (noted: NotedIntent): boolean => isOfInstance(noted) && noted.project === project && noted.name === name;
-    for (const noted of this.local.volumeIntents())
-      if (noted.kind === 'restore' && isOwn(noted) && (!isCommitted(noted, this.instanceOf(noted)) || this.volumes.isShared(noted)))
-        await this.settle(noted);
+  /** For uses that take no turn. It waits for a restore that is in progress. @returns the row that belongs to the files */
+  async withOwnFiles(instance: InstanceRecord): Promise<InstanceRecord> {
+    const { id } = instance;
+    if (this.openRestores(id).length === 0) return instance;
+    await this.runtime.exclusiveSoon(id, 'update', () => this.requireOwnFiles(id));
+    return this.store.readNow((view) => findInstanceById(view, id)) ?? instance;
   }
 
   /** Resumes a guest that was frozen for a copy. */
@@ -97,6 +96,26 @@ export class SnapshotRecovery {
       this.runtime.setFrozen(instance.id, false);
     }
     this.local.clearVolumeIntent(noted, noted);
+  }
+
+  /** Brings back the files that belong to the row, if a rollback has failed to. A later recovery would discard all changes to the others. */
+  private async requireOwnFiles(id: number): Promise<void> {
+    if (this.openRestores(id).length === 0) return;
+    // The row decides, and a commit with an unknown outcome may not have reached this member yet.
+    await this.store.read(() => undefined);
+    for (const noted of this.openRestores(id))
+      await this.settle(noted).catch((error: unknown) => {
+        throw faultFrom('Failed to restore the previous root disk after a failed update or restore', error);
+      });
+  }
+
+  /** In a shared pool also a committed one: the next member would bring back its former files. A trial runs on its new files on purpose. */
+  private openRestores(id: number): NotedIntent[] {
+    if (this.runtime.isRunning(id) || this.runtime.trials.has(id)) return [];
+    return this.local.volumeIntents().filter((noted) => {
+      const instance = noted.kind === 'restore' && isOfInstance(noted) ? this.instanceOf(noted) : undefined;
+      return instance?.id === id && (!isCommitted(noted, instance) || this.volumes.isShared(noted));
+    });
   }
 
   private async settleName(volume: InstanceVolume, newName: string, underOldName: InstanceRecord | undefined): Promise<void> {

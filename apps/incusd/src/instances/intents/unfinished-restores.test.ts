@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { LatePools } from '../../healing/late-pools.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InterruptedChanges } from '../startup/interrupted-changes.js';
 
@@ -16,6 +17,7 @@ beforeAll(async () => {
     driver: 'dir',
     config: { source: join(slice.dir, 'common'), 'dir.shared': 'true' },
   });
+  await slice.ok('POST', '/1.0/storage-pools', { name: 'other', driver: 'dir' });
   await slice.ok('PUT', '/1.0/profiles/default', { devices: { root: { type: 'disk', path: '/', pool: 'shared' } } });
 });
 afterAll(() => slice.dispose());
@@ -57,4 +59,39 @@ test('a recovery that failed at the start is repeated when its pool is mounted, 
   expect(notes()).toEqual(['restore']);
   await slice.get(LatePools).catchUp('shared', signal);
   expect(notes()).toEqual([]);
+});
+
+/** @returns How to mend the pool. */
+async function restoreWithoutWayBack(name: string): Promise<() => void> {
+  await outcome('POST', '', { name, source: { type: 'none' } });
+  await outcome('POST', `/${name}/snapshots`, { name: 's' });
+  const snapshots = slice.get<InstanceVolumeSnapshots>(InstanceVolumeSnapshots.token as never);
+  const commit = jest.spyOn(snapshots, 'restoreRow').mockRejectedValue(new Fault('internal', 'No row'));
+  const undo = jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValue(new Fault('internal', 'No space'));
+  expect([await outcome('PUT', `/${name}`, { restore: 's' }), notes()]).toEqual([expect.stringContaining('No row'), ['restore']]);
+  commit.mockRestore();
+  return () => undo.mockRestore();
+}
+
+test.each([
+  ['files', 'DELETE', '/1.0/instances/files/files?path=/note', undefined],
+  ['metadata', 'PUT', '/1.0/instances/metadata/metadata', { architecture: 'x86_64' }],
+  ['rename', 'POST', '/1.0/instances/rename', { name: 'renamed' }],
+  ['copy', 'POST', '/1.0/instances', { name: 'copied', source: { type: 'copy', source: 'copy' } }],
+  ['move', 'POST', '/1.0/instances/move', { migration: true, pool: 'other' }],
+  ['publish', 'POST', '/1.0/images', { source: { type: 'instance', name: 'publish' } }],
+  ['backup', 'POST', '/1.0/instances/backup/backups', { name: 'b' }],
+] as const)('a failed restore is undone before its content is used: %s', async (name, method, path, body) => {
+  const use = (): Promise<string> =>
+    slice.ask(method, path, body).then((answer) => (answer.status === 202 ? slice.outcome(answer) : answer.error));
+  const mend = await restoreWithoutWayBack(name);
+  const refusal = await use().finally(mend);
+  await use();
+  expect([refusal, notes()]).toEqual([expect.stringMatching(/previous root disk.*No space/), []]);
+});
+
+test('an instance whose restore cannot be undone can still be configured', async () => {
+  const mend = await restoreWithoutWayBack('stuck');
+  const answer = await slice.ask('PATCH', '/1.0/instances/stuck', { config: { 'boot.autostart': 'false' } }).finally(mend);
+  expect(answer.status).toBe(200);
 });

@@ -36,7 +36,7 @@ export class InstanceStartService {
     // A VM that arrives by live migration is running already.
     if (options.arrive === undefined) {
       refuseProtectedStart(instance);
-      await this.checks.requireOwnFiles(instance);
+      await this.runtime.requireOwnFiles(instance.id);
     }
     this.checks.refuseConflicts(instance);
     const spec = await this.host.prepare(instance, leaseEpoch);

@@ -55,6 +55,7 @@ export class NvramService {
     return this.runtime.exclusiveSoon(id, 'update', async () => {
       const instance = await this.instances.record(caller, name);
       if (instance.id !== id) throw conflict('The instance was replaced during the request; retry');
+      await this.runtime.requireOwnFiles(id);
       return work(driver.nvram, instance);
     });
   }

@@ -72,11 +72,12 @@ export class ImagePublishService {
     });
     checkCompression(compression);
     // While the files are read, the instance must not start and the snapshot must not be deleted.
-    await this.runtime.exclusive(instance.id, 'update', () =>
-      this.files.inBuildFolder((folder) =>
+    await this.runtime.exclusive(instance.id, 'update', async () => {
+      await this.runtime.requireOwnFiles(instance.id);
+      await this.files.inBuildFolder((folder) =>
         this.packExclusively(caller, post, { instance, snapshot: snapshot?.name, compression, folder }, operation, signal),
-      ),
-    );
+      );
+    });
   }
 
   private async packExclusively(

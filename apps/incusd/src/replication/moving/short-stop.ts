@@ -41,6 +41,7 @@ export class ShortStop {
     const beforeMoment = (): Promise<void> =>
       this.runtime.exclusive(id, 'move', async () => {
         const instance = await this.checks.checkInTurn(id, target, options);
+        await this.runtime.requireOwnFiles(id);
         attempt.wasRunning = this.runtime.isRunning(id);
         if (attempt.wasRunning) await this.restarts.stop(instance);
         attempt.planned = await this.handover.plan(id, target, options);

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
 import { replicasOf } from '@incus/db/repositories/replicas.repository.js';
@@ -7,7 +7,6 @@ import type { Store } from '@incus/db/store/store.js';
 import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { checkDevicesAtStart } from '../../devices/device-rules.js';
-import { SnapshotRecovery } from '../../intents/snapshot-recovery.js';
 import { requireDescribable } from '../../listing/backup-description.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { PowerMachine } from '../power-machine.js';
@@ -21,7 +20,6 @@ export class StartChecks {
     @Inject(PowerMachine) private readonly machine: PowerMachine,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
   ) {}
 
   /**
@@ -42,14 +40,6 @@ export class StartChecks {
     const promoting = this.store.readNow((view) => replicasOf(view, instance.id)).find(({ state }) => state === 'promoting');
     if (promoting !== undefined)
       throw new Fault('unavailable', `The copy of the instance is not ready yet${promoting.error === '' ? '' : `: ${promoting.error}`}`);
-  }
-
-  /** Only a trial may run on files that a later recovery would discard. @throws Fault if the previous files cannot be restored */
-  async requireOwnFiles(instance: InstanceRecord): Promise<void> {
-    if (this.runtime.trials.has(instance.id)) return;
-    await this.interrupted.undoFailedRestore(instance).catch((error: unknown) => {
-      throw faultFrom('Failed to restore the previous root disk after a failed update or restore', error);
-    });
   }
 
   /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes */

@@ -64,6 +64,7 @@ export class InstanceMoves implements InstanceMover {
     if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkInTurn(given.id, target, options);
+      await this.runtime.requireOwnFiles(instance.id);
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) await this.restarts.stop(instance);
       try {
