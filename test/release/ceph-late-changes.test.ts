@@ -100,6 +100,29 @@ test('a VM keeps both images when the rename of the second times out', async () 
     expect(await ceph.run('rbd', 'snap', 'ls', `remote/${image}`)).toContain('snapshot_after');
 });
 
+test.each([
+  ['create v1 next', '^snap create remote/virtual-machine_v1@', ['after', 'next']],
+  ['rename v1 next last', '^snap rename remote/virtual-machine_v1@', ['after', 'last']],
+])('"snapshot %s" can be repeated after Ceph has applied it late', async (words, pattern, names) => {
+  timeOut(`snapshot ${words}`, pattern);
+  answerAgain();
+  ok(`snapshot ${words}`);
+  for (const image of ['virtual-machine_v1', 'virtual-machine_v1.block'])
+    expect((await ceph.run('rbd', 'snap', 'ls', `remote/${image}`)).match(/(?<=snapshot_)\w+/g)).toEqual(names);
+});
+
+test('a restore does not read the mapping that a failed one has left', () => {
+  ok('storage volume snapshot create remote old same');
+  timeOut('storage volume snapshot restore remote old same', '^diff');
+  answerAgain();
+  ok('storage volume snapshot rename remote old same earlier');
+  ok('storage volume file push - remote old/note', 'second');
+  ok('storage volume snapshot create remote old same');
+  ok('storage volume file push - remote old/note', 'third');
+  ok('storage volume snapshot restore remote old same');
+  expect(ok('storage volume file pull remote old/note -')).toBe('second');
+});
+
 test('a rename that a different member has repeated stays', async () => {
   timeOut('storage volume rename remote old new', '^rename');
   await daemon.crash();

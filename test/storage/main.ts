@@ -11,6 +11,7 @@ import { CONTENT_CASES } from './content-cases.js';
 import { CRASHES } from './crashes.js';
 import { DAMAGE_CASES } from './damage-cases.js';
 import { CASES } from './driver-suite.js';
+import { FAILURE_CASES } from './failure-cases.js';
 import { FOREIGN_CASES } from './foreign-cases.js';
 import { FOREIGN_ZFS_CASES } from './foreign-zfs-cases.js';
 import { HOLE_CASES } from './hole-cases.js';
@@ -75,6 +76,7 @@ async function suite({ kinds, match, sidecar, image }: SuiteOrder): Promise<void
       FOREIGN_ZFS_CASES,
       TENANT_ZFS_CASES,
       DAMAGE_CASES,
+      FAILURE_CASES,
       KEY_CASES,
       LVMCLUSTER_CASES,
       HOLE_CASES,

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type ChildProcess, spawn as spawnNow, type SpawnOptions } from 'node:child_process';
 import { EventEmitter } from 'node:events';
+import { basename } from 'node:path';
 import { spawnBesideCeph } from './ceph-tools-client.js';
 
 /**
@@ -22,15 +23,24 @@ const CHANGING = new Set([
   ...['mount', 'umount', 'sync', 'cp', 'rm', 'tar', 'chattr', 'incus-sidecar', 'blkdiscard', 'flock'],
 ]);
 
+/** The commands that change a pool's objects. `rbd rm` runs in the background. */
+const POOL_CHANGE = /^(rbd (?!device |rm )|zfs |lv(create|remove|rename) )/;
+const outages = new AsyncLocalStorage<{ commandsLeft: number; failuresLeft: number; failures: number }>();
+
 export function spawn(program: string, argv: readonly string[], options: SpawnOptions): ChildProcess {
   const life = lives.getStore();
-  const isMoment = CHANGING.has(program.slice(program.lastIndexOf('/') + 1)) && !LOOKING.test(`${argv.join(' ')} `);
+  const isMoment = CHANGING.has(basename(program)) && !LOOKING.test(`${argv.join(' ')} `);
   if (life !== undefined && (isMoment || life.programsLeft === 0)) {
     if (life.programsLeft > 0) life.programsLeft--;
     if (life.programsLeft === 0) {
       life.end();
       return new EventEmitter() as ChildProcess;
     }
+  }
+  const outage = isMoment && POOL_CHANGE.test([basename(program), ...argv].join(' ')) ? outages.getStore() : undefined;
+  if (outage !== undefined && --outage.commandsLeft <= 0 && outage.failuresLeft-- > 0) {
+    outage.failures++;
+    return spawnNow('false', [], options);
   }
   return spawnBesideCeph(program, argv) ?? spawnNow(program, argv, options);
 }
@@ -44,4 +54,12 @@ export async function killedAt(program: number, work: () => Promise<void>): Prom
     const life = { programsLeft: program, end: () => resolve(true) };
     lives.run(life, work).then(() => resolve(false), reject);
   });
+}
+
+/** Runs `work`, in which up to `count` commands fail without an effect, from the one of this number on. */
+export async function failingAt(command: number, count: number, work: () => Promise<void>): Promise<{ failures: number; error: unknown }> {
+  const outage = { commandsLeft: command, failuresLeft: count, failures: 0 };
+  const error = await outages.run(outage, work).catch((cause: unknown) => cause);
+  outage.failuresLeft = 0;
+  return { failures: outage.failures, error };
 }

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { invalid } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/block-device.js';
 import { DamagedTrees } from './damaged-trees.js';
@@ -65,8 +66,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
   protected readonly damaged: DamagedTrees;
   /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
-  /** By the former path: see {@link rejoinDisk}. */
-  private readonly halfRenamed = new Map<string, () => Promise<void>>();
+  /** Failed steps that could not be taken back, by their notes: see {@link rejoinDisk}. */
+  private readonly halfDone = new Map<string, Step>();
+  private readonly rejoining = new KeyedTurns();
   /** The future volume of each staged tree, if known. */
   protected readonly planned = new Map<string, VolumeSpec>();
 
@@ -155,6 +157,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     const from = sourcePath(source);
     if (source.pool.path === this.pool.path) await this.activate(from);
     if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
+    await this.rejoinDisk(path);
     await this.flush(from);
     return this.noted({ to: path }, async () => {
       if (!(await this.disks.freeze({ ...source, pool: disksOf(source.pool) }, this.placeOf(path)))) return false;
@@ -175,6 +178,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
+    await this.rejoinDisk(from, to);
     if (!this.damaged.has(from)) return this.moveParts(from, to, volume, (trees, ...args) => trees.move(...args));
     // A restore replaces a damaged volume, which cannot be mounted under its new name either.
     await this.damaged.delete(from);
@@ -194,7 +198,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     if (!this.hasDisk(from)) return move(this.files, from, to, volume);
     // The disk of a new volume may be younger than its limits.
     if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
-    await this.noted({ from, to }, async () => {
+    await this.noted(this.stepOf(from, to), async () => {
       const isBare = this.isBare(from);
       await move(this.disks, this.placeOf(from), this.placeOf(to));
       if (isBare) renameSync(from, to);
@@ -209,8 +213,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
     if (!this.isBare(path)) await this.files.reach(path);
   }
 
-  activate(path: string): Promise<void> {
-    return this.damaged.requireUsable(path);
+  async activate(path: string): Promise<void> {
+    await this.rejoinDisk(path);
+    await this.damaged.requireUsable(path);
   }
 
   async foreignObjects(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]> {
@@ -234,6 +239,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async discard(path: string): Promise<void> {
+    await this.rejoinDisk(path);
     this.planned.delete(path);
     const [hasDisk, isBare] = [this.hasDisk(path), this.isBare(path)];
     // For both parts at once: a VM must not lose one and keep the other.
@@ -317,10 +323,21 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return true;
   }
 
-  /** After a failed rename that could not give the disk its name back. */
-  protected async rejoinDisk(path: string): Promise<void> {
-    await this.halfRenamed.get(path)?.();
-    this.halfRenamed.delete(path);
+  /** How a move is taken back if only the disk has moved. Undefined: the pool has its own way. */
+  protected stepOf(from: string, to: string): Step | undefined {
+    return { from, to };
+  }
+
+  /** Before trees are used: a failed step may have left the disk of one at the place of a different one. */
+  protected async rejoinDisk(...paths: readonly string[]): Promise<void> {
+    for (const [note, step] of this.halfDone) {
+      if (!paths.some((path) => [step.from, step.to, dirname(step.to)].includes(relative(this.pool.path, path)))) continue;
+      await this.rejoining.run(note, async () => {
+        if (this.halfDone.has(note)) await this.settle(step);
+        rmSync(note, { force: true });
+        this.halfDone.delete(note);
+      });
+    }
   }
 
   /** Takes back what was done to a disk alone. */
@@ -378,7 +395,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
     removeEmptyFolder(place);
   }
 
-  private async noted<T>({ from, to }: Step, work: () => Promise<T>): Promise<T> {
+  private async noted<T>(paths: Step | undefined, work: () => Promise<T>): Promise<T> {
+    if (paths === undefined) return work();
+    const { from, to } = paths;
     const note = join(this.pool.path, STEPS, randomBytes(8).toString('hex'));
     const inPool = (path: string): string => relative(this.pool.path, path);
     const step: Step = { to: inPool(to), ...(from === undefined ? {} : { from: inPool(from) }) };
@@ -390,14 +409,8 @@ export class TreesWithDisks implements Trees, TreeLimits {
       rmSync(note);
       return result;
     } catch (error) {
-      const undo = async (): Promise<void> => {
-        await this.settle(step);
-        rmSync(note, { force: true });
-      };
-      await undo().catch((failure: unknown) => {
-        if (from !== undefined && dirname(from) === dirname(to)) this.halfRenamed.set(from, undo);
-        throw failure;
-      });
+      this.halfDone.set(note, step);
+      await this.rejoinDisk(to);
       throw error;
     }
   }
@@ -419,7 +432,7 @@ export async function removeDiskPlaces(pool: PoolSpec): Promise<void> {
 type ClonePart = (trees: FileTrees, from: string, to: string) => Promise<void>;
 type MovePart = (trees: FileTrees, from: string, to: string, volume?: VolumeSpec) => Promise<void>;
 
-interface Step {
+export interface Step {
   /** Where a disk was. Undefined: it is made. */
   readonly from?: string;
   readonly to: string;

@@ -10,16 +10,24 @@ import type { ImageLocks } from './image-locks.js';
 import type { OsdPool } from './osd-pool.js';
 import { volumesOfImage } from './rbd-names.js';
 
+export interface SnapshotName {
+  /** Undefined: the snapshot is new. */
+  readonly from?: string;
+  readonly to: string;
+}
+
 interface Rename {
   /** Of the image. A rename keeps it. */
   readonly id: string;
   readonly from: string;
   readonly to: string;
+  /** The image keeps its name, and a snapshot gets one. */
+  readonly snapshot?: SnapshotName;
 }
 
 const SUFFIX = '.rename';
 
-/** Ceph may apply a rename whose command has timed out. The caller has reported a failure, so the image gets its name back. */
+/** Ceph may apply a rename or a snapshot whose command has timed out. The caller has reported a failure, so the change is undone. */
 export class DoubtfulRenames {
   private readonly directory: string;
   private readonly open = new Map<string, Rename>();
@@ -36,7 +44,7 @@ export class DoubtfulRenames {
   async rename(rename: Rename): Promise<void> {
     await this.undo(rename.from, rename.to);
     try {
-      await this.osd.rename(rename.from, rename.to);
+      await this.apply(rename);
     } catch (error) {
       if (error instanceof Fault && error.kind === 'unavailable') {
         const file = join(this.directory, rename.id + SUFFIX);
@@ -72,12 +80,27 @@ export class DoubtfulRenames {
     }
   }
 
+  private apply({ from, to, snapshot }: Rename): Promise<void> {
+    if (snapshot === undefined) return this.osd.rename(from, to);
+    return snapshot.from === undefined ? this.osd.snapshot(to, snapshot.to) : this.osd.renameSnapshot(to, snapshot.from, snapshot.to);
+  }
+
+  private async undoSnapshot(id: string, image: string, { from, to }: SnapshotName): Promise<void> {
+    const names = ((await this.osd.snapshots(image)) ?? []).map(({ name }) => name);
+    if (!names.includes(to) || (await this.osd.info(image))?.id !== id) return;
+    if (from === undefined) await this.osd.removeSnapshot(`${image}@${to}`);
+    else if (!names.includes(from)) await this.osd.renameSnapshot(image, to, from);
+  }
+
   /** `rbd rename` adds the new name, changes the pool's list, and removes the old name. It may have stopped after any of these. */
-  private async undoOne({ id, from, to }: Rename): Promise<void> {
+  private async undoOne({ id, from, to, snapshot }: Rename): Promise<void> {
     // A different member may have taken the volume since, and renamed it with success.
     const holder = await this.locks.holderOf(id);
     const isTaken = holder !== undefined && holder.member !== (this.pool.member ?? '');
-    if (isTaken || volumesOfImage(to).some((volume) => this.pool.sharing?.isElsewhere(volume))) return;
+    const isElsewhere = volumesOfImage(to).some((volume) => this.pool.sharing?.isElsewhere(volume));
+    // While a departed volume is still locked here, its next member has not touched its snapshots.
+    if (isTaken || (isElsewhere && (snapshot === undefined || holder === undefined))) return;
+    if (snapshot !== undefined) return this.undoSnapshot(id, to, snapshot);
     const listed = (await this.osd.list()) ?? [];
     const isOwn = async (image: string): Promise<boolean> => (await this.osd.info(image))?.id === id;
     for (const image of [from, to]) if (!listed.includes(image) && (await isOwn(image))) await this.osd.removeUnlistedName(image);

@@ -8,7 +8,7 @@ import { readNote, writeNote } from '../../host/note-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
-import { DoubtfulRenames } from './doubtful-renames.js';
+import { DoubtfulRenames, type SnapshotName } from './doubtful-renames.js';
 import { type Holder, ImageLocks } from './image-locks.js';
 import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';
 import type { OsdPool } from './osd-pool.js';
@@ -243,9 +243,15 @@ export class HeldImages {
   async rename(from: string, to: string): Promise<void> {
     const hold = this.holds.get(from);
     if (hold === undefined) return this.osd.rename(from, to);
+    await this.releaseSnapshots(from);
     await this.renames.rename({ id: hold.id, from, to });
     this.holds.delete(from);
     this.holds.set(to, hold);
+  }
+
+  /** Creates or renames a snapshot of a mapped image. */
+  nameSnapshot(image: string, snapshot: SnapshotName): Promise<void> {
+    return this.renames.rename({ id: this.idOf(image), from: image, to: image, snapshot });
   }
 
   /** Unmaps and unlocks. Safe to repeat. @throws Fault `conflict` while the device is in use; the lock stays then */
@@ -289,7 +295,13 @@ export class HeldImages {
     return holder?.address === address ? holder : undefined;
   }
 
+  /** A restore maps a snapshot, and may have failed to unmap it. */
+  private async releaseSnapshots(image: string): Promise<void> {
+    for (const name of this.holds.keys()) if (name.startsWith(`${image}@`)) await this.release(name);
+  }
+
   private async unmap(name: string, hold: Hold): Promise<void> {
+    await this.releaseSnapshots(name);
     if (await isMapped(hold)) await unmap(this.osd, hold.device, name);
     if (await isMapped(hold)) throw conflict(`RBD image "${name}" is still mapped as ${hold.device}. Unmap it`);
     hold.confirmedAtMs = undefined;

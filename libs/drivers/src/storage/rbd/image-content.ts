@@ -33,6 +33,8 @@ export class ImageContent {
   /** Takes as long as reading what has changed since the snapshot. */
   async rollBack(image: string, snapshot: string): Promise<void> {
     const source = `${image}@${snapshot}`;
+    // A failed unmap may have left the mapping of an earlier snapshot with this name.
+    await this.held.release(source);
     try {
       const isSameSize = bytesOf(await this.held.map(source)) === bytesOf(this.held.deviceOf(image));
       if (isSameSize) await this.copyDifferences(source, image, await this.osd.extents(image, snapshot));

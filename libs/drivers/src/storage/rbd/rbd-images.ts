@@ -78,6 +78,7 @@ export abstract class RbdImages {
     for (const [shown, view] of this.views) {
       if (shown !== path && dirname(shown) !== path) continue;
       this.views.delete(shown);
+      await dropMountCopies(this.pool, shown);
       await this.discard(await view);
     }
   }
@@ -101,7 +102,7 @@ export abstract class RbdImages {
     const { image, snapshot } = this.placeAt(path);
     if (this.placeAt(sourcePath(source)).image !== image) return false;
     await this.flush(sourcePath(source));
-    await this.parts.osd.snapshot(image, snapshot);
+    await this.parts.held.nameSnapshot(image, { to: snapshot });
     makePlace(path);
     return true;
   }
@@ -147,9 +148,9 @@ export abstract class RbdImages {
     const [source, target] = [this.placeAt(from), this.placeAt(to)];
     if (target.kind === 'image') return this.publish(from, to);
     await this.hide(from);
-    if (source.kind === 'snapshot') await this.parts.osd.renameSnapshot(source.image, source.snapshot, target.snapshot);
+    if (source.kind === 'snapshot') await this.parts.held.nameSnapshot(source.image, { from: source.snapshot, to: target.snapshot });
     else if (source.kind === 'former') await this.goBack(source.image, MARKS.undo);
-    else if (target.kind === 'former') await this.orReach(from, () => this.setMark(source.image, MARKS.undo));
+    else if (target.kind === 'former') await this.orReach(from, () => this.setMark(from, MARKS.undo));
     else if (target.kind === 'snapshot') return this.becomeSnapshot(from, to);
     else if (target.kind === 'volume' && existsSync(this.formerOf(to))) return this.replace(from, to, volume);
     else if (source.kind !== 'snapshots') await this.orReach(from, () => this.rename(source, target, to));
@@ -295,7 +296,9 @@ export abstract class RbdImages {
     }
   }
 
-  private async setMark(image: string, mark: string): Promise<void> {
+  private async setMark(path: string, mark: string): Promise<void> {
+    const { image } = this.placeAt(path);
+    await dropMountCopies(this.pool, path);
     await this.parts.content.requireUnused(image);
     await this.changeMarks(image, this.parts.osd.snapshot(image, mark));
   }
@@ -327,10 +330,10 @@ export abstract class RbdImages {
     const { image } = this.placeAt(to);
     const path = volumeOfSnapshot(to);
     await this.hide(path);
-    await this.orReach(path, () => this.setMark(image, MARKS.head));
+    await this.orReach(path, () => this.setMark(path, MARKS.head));
     try {
       await this.parts.content.overwrite(image, this.placeAt(staged).image);
-      await this.parts.osd.snapshot(image, snapshot);
+      await this.parts.held.nameSnapshot(image, { to: snapshot });
       makePlace(to);
     } finally {
       // Without its lock, the volume's next use finds the mark and tries again.

@@ -4,12 +4,12 @@ import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { sharedRead } from '@incus/base/shared-read.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';
-import { diskAt, emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
+import { diskAt, emptyPlaces, type Step, TreesWithDisks } from '../block/disk-trees.js';
 import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
 import type { Handover } from '../contract/handover.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { disksOf, FOLDERS, makeFolders, STAGING, volumePath } from '../layout/volume-layout.js';
+import { disksOf, FOLDERS, makeFolders, STAGING, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { HeldImages, LANES } from './held-images.js';
@@ -178,20 +178,40 @@ export class RbdTrees extends TreesWithDisks {
       if (existsSync(this.placeOf(from))) await this.rbdDisks.move(this.placeOf(from), this.placeOf(to));
       return this.rbdFiles.move(from, to);
     }
-    await super.move(from, to, spec);
+    await this.orTakeAgain(to, () => super.move(from, to, spec));
     if (kind === 'volume' && volume !== undefined) this.volumes.made(volume);
   }
 
   /** See `Trees.rollBack`. */
   async rollBack(snapshot: string, path: string): Promise<void> {
     const hasDisk = existsSync(this.placeOf(snapshot));
-    if (hasDisk) await this.rbdDisks.rollBack(this.placeOf(snapshot), this.placeOf(path));
-    if (hasDisk && this.rbdFiles.placeAt(path).volume?.type === 'custom') makePlace(path);
-    else await this.rbdFiles.rollBack(snapshot, path);
+    await this.orTakeAgain(path, async () => {
+      if (hasDisk) await this.rbdDisks.rollBack(this.placeOf(snapshot), this.placeOf(path));
+      if (hasDisk && this.rbdFiles.placeAt(path).volume?.type === 'custom') makePlace(path);
+      else await this.rbdFiles.rollBack(snapshot, path);
+    });
+  }
+
+  /** Only a rename can be taken back by the opposite move. A restore changes the volume's own image, whose marks lead back. */
+  protected override stepOf(from: string, to: string): Step | undefined {
+    const [source, target] = [this.rbdFiles.placeAt(from).kind, this.rbdFiles.placeAt(to).kind];
+    if (target === 'former' || (target === 'volume' && existsSync(this.rbdFiles.formerOf(to)))) return undefined;
+    return source === 'staged' && target === 'snapshot' ? { to } : { from, to };
   }
 
   protected override isLinkedAtMount(place: string): boolean {
     return this.rbdDisks.placeAt(place).kind === 'volume';
+  }
+
+  /** After a failed step of a restore, the next use of the volume follows the marks in Ceph, as after a crash. */
+  private async orTakeAgain(path: string, step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      const { volume } = this.rbdFiles.placeAt(path);
+      if (volume !== undefined) this.volumes.doubtRestore(volume);
+      throw error;
+    }
   }
 
   private async images(): Promise<Set<string>> {
@@ -266,7 +286,7 @@ export class RbdTrees extends TreesWithDisks {
 
   private async undoFailedRename(volume: VolumeRef): Promise<void> {
     await this.parts.held.renames.undo(...this.volumes.possibleParts(volume).map(({ image }) => image));
-    await this.rejoinDisk(volumePath(this.pool, volume));
+    await this.rejoinDisk(volumePath(this.pool, volume), snapshotsPath(this.pool, volume));
   }
 
   private async leave(volume: VolumeRef): Promise<void> {

@@ -58,6 +58,12 @@ export class RbdVolumes {
     this.here.add(volumePath(this.pool, volume));
   }
 
+  /** If a restore has begun, the directories may no longer match the marks. */
+  doubtRestore(volume: VolumeRef): void {
+    if (this.possibleParts(volume).some(({ trees, path }) => existsSync(trees.formerOf(path))))
+      this.here.delete(volumePath(this.pool, volume));
+  }
+
   /** Whether this member has mapped a part of the volume, or has a directory for it. */
   hasTraces(volume: VolumeRef): boolean {
     return this.possibleParts(volume).some(

@@ -1,9 +1,10 @@
+import { existsSync } from 'node:fs';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
-import { closeVolumeAsync, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
+import { closeVolumeAsync, disksOf, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
 import type { OpenPools } from './open-pools.js';
@@ -76,6 +77,13 @@ export class TreeRestores {
     await trees.discard(former);
   }
 
+  /** Before the volume is deleted: a recovery would bring its former content back as a volume without a row. */
+  async abandon(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const former = this.formerPath(pool, volume);
+    const isUnfinished = existsSync(former) || existsSync(formerPath(disksOf(pool).path, volume));
+    if (isUnfinished && !this.pools.stranded.has(former)) await this.finish(pool, volume);
+  }
+
   async undo(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await this.pools.locate(pool, volume);
     const former = this.formerPath(pool, volume);
@@ -132,9 +140,8 @@ export class TreeRestores {
     const [former, path] = [this.formerPath(pool, volume), volumePath(pool, volume)];
     const trees = await this.pools.trees(pool);
     await this.files.end(path);
-    await trees.move(path, former);
-    await Undo.run(async (undo) => {
-      undo.add('put the previous content back', () => trees.move(former, path));
+    await this.orUndo(pool, volume, async () => {
+      await trees.move(path, former);
       await fill(path);
       this.replacedAt.set(path, Date.now());
     });

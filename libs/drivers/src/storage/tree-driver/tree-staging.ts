@@ -1,3 +1,4 @@
+import { Undo } from '@incus/base/undo.js';
 import { isOutOfSpace } from '../block/file-systems.js';
 import type { CopySource, Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { closeVolumeAsync, freeVolumePath, volumePath } from '../layout/volume-layout.js';
@@ -39,16 +40,14 @@ export class TreeStaging {
     const trees = await this.pools.trees(pool);
     const staged = this.pools.stagingPath(pool, 'copy');
     signal.throwIfAborted();
-    try {
+    await Undo.run(async (undo) => {
+      undo.add('remove the copy', () => trees.discard(staged));
       if (typeof source === 'function') {
         await trees.make(staged, volume);
         await source(staged, trees.disk(staged));
       } else await trees.copy(source, staged, signal, volume);
       await place(staged);
-    } catch (error) {
-      await trees.discard(staged);
-      throw error;
-    }
+    });
   }
 
   /** As {@link copy}, into a tree with the size and format of an existing volume. */

@@ -78,7 +78,13 @@ export class TreeTransfers implements Transfers {
     const [staged, built] = [this.parts.pools.stagingPath(pool, 'receive'), this.parts.pools.stagingPath(pool, 'received')];
     const arrived = new Map<string, string>();
     await mkdir(built, { mode: 0o700 });
-    try {
+    const removeStaged = async (): Promise<void> => {
+      await trees.discard(staged);
+      for (const path of arrived.values()) await trees.discard(path);
+      await rmdir(built);
+    };
+    await Undo.run(async (undo) => {
+      undo.add('remove the received content', removeStaged);
       if (order.refresh) await trees.clone(target, staged, order.signal);
       else await trees.make(staged, volume);
       await limitInAdvance(open, staged, volume);
@@ -93,11 +99,8 @@ export class TreeTransfers implements Transfers {
       for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
       if (volume.type === 'virtual-machine') await fitArrival(staged, volume, trees.disk(staged));
       await this.place(pool, volume, { trees, staged, arrived, refresh: order.refresh });
-    } finally {
-      await trees.discard(staged);
-      for (const path of arrived.values()) await trees.discard(path);
-      await rmdir(built);
-    }
+    });
+    await removeStaged();
   }
 
   /** Moves the received volume and all its snapshots to their final paths, or none of them. */

@@ -199,6 +199,7 @@ export class TreeVolumes implements Volumes {
       await rmdir(snapshots);
     }
     await this.parts.files.end(volumePath(pool, volume));
+    await this.parts.restores.abandon(pool, volume);
     await trees.discard(volumePath(pool, volume));
   }
 

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
 import { diskBytesIn } from '../../disk/disk-file.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { checkLayout } from '../layout/layout-check.js';
@@ -48,7 +49,8 @@ export async function receiveStreams(
   const kept = [...new Set([...plan.wanted, ...plan.snapshots.filter((snapshot) => plan.refresh && existsSync(pathOf(snapshot)))])];
   const [places, parts] = [kept.map(pathOf), partsOf(pool, volume)];
   const isBareDisk = volume.type === 'custom' && isDisk(volume);
-  try {
+  await Undo.run(async (undo) => {
+    undo.add('remove the received content', () => trees.discard(staged));
     if (isBareDisk) await trees.make(staged, volume);
     for (const part of parts) {
       await receivePart(part, { staged, target }, plan);
@@ -62,10 +64,7 @@ export async function receiveStreams(
     if (volume.type !== 'custom' || isBareDisk) closeVolume(staged, volume);
     await (isBareDisk ? trees.configure(staged, volume) : limitTo(pool, staged, volume));
     await (plan.refresh ? restores.swap(spec, volume, staged) : trees.move(staged, target, volume));
-  } catch (error) {
-    await trees.discard(staged);
-    throw error;
-  }
+  });
   for (const path of places) for (const place of [path, ...parts.map((part) => part.placeOf(path))]) makePlace(place);
 }
 
