@@ -54,6 +54,14 @@ test('the early mapping shows the last writes of the guest, and its snapshots', 
   cluster.incus('query --wait --request POST /1.0/cluster/members/m0/state --data', '{"action":"restore","mode":"skip"}');
 });
 
+test('the files of a stopped container can be read right after its move', () => {
+  cluster.incus('stop c1 --force');
+  for (const member of ['m1', 'm0']) {
+    cluster.incus(`move c1 --target ${member}`);
+    expect(cluster.incus('file pull c1/note -')).toBe('first');
+  }
+});
+
 test('an evacuation continues after a crash of the source, and leaves one mapping', async () => {
   const { daemon } = cluster.member(0);
   expect(await evacuate(() => daemon.crash())).toBe(1);

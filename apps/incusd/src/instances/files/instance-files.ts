@@ -3,6 +3,7 @@ import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { FileTree, FileTrees } from '../../files/file-tree.js';
 import { KeptConnections } from '../../files/kept-connections.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
@@ -19,6 +20,7 @@ export class InstanceFiles implements FileTrees {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
     @EventHubOf private readonly events: EventHub,
   ) {
     runtime.onChange((id) => void (runtime.isRunning(id) || this.kept.close(id)));
@@ -27,6 +29,8 @@ export class InstanceFiles implements FileTrees {
   async find(caller: Caller, { name = '' }: Readonly<Record<string, string>>): Promise<FileTree> {
     const instance = await this.interrupted.withOwnFiles(await this.instances.record(caller, name));
     const isRunning = this.runtime.isRunning(instance.id);
+    // After a move in a shared pool, the volume arrives later than the row.
+    if (!isRunning) await this.volumes.reach(this.specs.volumeOf(instance));
     return {
       connect: () => this.runtime.driver(instance.type).openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),
       mayLoseServer: isRunning,

@@ -4,6 +4,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances.repository
 import { hasNvram, type Nvram, variableKey } from '@incus/drivers/instance/capabilities/nvram.js';
 import type { UefiVariable } from '@incus/drivers/instance/spec/uefi-variable.js';
 import type { Caller } from '../../access/caller.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
@@ -15,6 +16,7 @@ export class NvramService {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
   ) {}
 
   list(caller: Caller, name: string): Promise<UefiVariable[]> {
@@ -56,6 +58,7 @@ export class NvramService {
       const instance = await this.instances.record(caller, name);
       if (instance.id !== id) throw conflict('The instance was replaced during the request; retry');
       await this.runtime.requireOwnFiles(id);
+      if (!this.runtime.isRunning(id)) await this.volumes.reach(this.specs.volumeOf(instance));
       return work(driver.nvram, instance);
     });
   }
