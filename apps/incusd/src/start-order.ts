@@ -38,6 +38,7 @@ import { InstanceBackupKind } from './instances/backups/instance-backup-kind.js'
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
 import { UnhealthyRestarts } from './instances/lifecycle/unhealthy-restarts.js';
 import { InstanceAutostart } from './instances/startup/instance-autostart.js';
+import { RunningRebuild } from './instances/rebuild/running-rebuild.js';
 import { InterruptedTrials } from './instances/startup/interrupted-trials.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
@@ -188,6 +189,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       stop: () => backups.stop(),
     },
     nest.get(InstanceRecovery),
+    nest.get(RunningRebuild),
     nest.get(HealthMonitor),
     nest.get(Handovers),
     nest.get(SharedInstances),

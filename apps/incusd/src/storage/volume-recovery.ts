@@ -39,11 +39,18 @@ export class VolumeRecovery {
 
   /** The volumes whose restore still depends on the generation ID of this instance. */
   undecidedRestores(instanceId: number): OwnVolume[] {
-    return this.intents
-      .noted()
-      .filter(({ type, kind, value }) => type === 'custom' && kind === 'restore' && value !== '')
+    return this.undecided()
       .filter(({ value }) => (JSON.parse(value) as NotedRestore).instanceId === instanceId)
       .map(notedVolume);
+  }
+
+  /** Whether a recovery may still put the volume's former content back. */
+  isUndecided({ pool, project, name }: Pick<VolumeKey, 'pool' | 'project' | 'name'>): boolean {
+    return this.undecided().some((noted) => noted.pool === pool && noted.project === project && noted.name === name);
+  }
+
+  private undecided(): NotedIntent[] {
+    return this.intents.noted().filter(({ type, kind, value }) => type === 'custom' && kind === 'restore' && value !== '');
   }
 
   private recoverAll(concerns: (noted: NotedIntent) => boolean): Promise<void> {

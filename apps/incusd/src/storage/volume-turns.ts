@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict } from '@incus/base/fault.js';
+import { conflict, type Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
@@ -18,6 +18,8 @@ export interface ReaderPolicy {
 }
 
 const keyOf = ({ pool, project, type, name }: Turn): string => [pool, project, type, name].join('/');
+const unfinished = ({ name }: Turn): Fault =>
+  conflict(`An earlier restore of dependent volume ${quote(name)} could not be completed. See the daemon's log`);
 
 /**
  * Serializes the changes of a custom volume and its snapshots, so that no snapshot is taken during a restore.
@@ -56,8 +58,13 @@ export class VolumeTurns {
   async settleRestores(instanceId: number): Promise<void> {
     await this.runAll(this.recovery.undecidedRestores(instanceId), () => Promise.resolve(), { urgent: 'restore' });
     const [left] = this.recovery.undecidedRestores(instanceId);
-    if (left !== undefined)
-      throw conflict(`An earlier restore of dependent volume ${quote(left.name)} could not be completed. See the daemon's log`);
+    if (left !== undefined) throw unfinished(left);
+  }
+
+  /** For file access, which takes no turn. */
+  async settleRestoreOf(volume: Turn): Promise<void> {
+    if (this.recovery.isUndecided(volume) && (await this.run(volume, async () => this.recovery.isUndecided(volume))))
+      throw unfinished(volume);
   }
 
   runBoth<T>(one: Turn, other: Turn, work: () => Promise<T>, policy?: ReaderPolicy): Promise<T> {

@@ -10,7 +10,7 @@ import { LocalStoreOf } from '../store.port.js';
  * member's own database, and removes the note when files and row agree again.
  *
  * 1. A failed step is undone at once, with all steps before it.
- * 2. If that fails too, or nobody knows whether the row was committed, the note stays.
+ * 2. If that fails too, or nobody knows whether the row was committed, the note stays. So does that of an earlier attempt.
  * 3. The next start of the daemon completes what is noted, or takes it back: the row decides.
  */
 @Injectable()
@@ -34,11 +34,14 @@ export class IntentLog {
     finish: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     this.forgetSettled();
+    const earlier = this.noted().find((noted) => isSameNote(noted, volume, intent));
     this.local.noteVolumeIntent(volume, intent);
     try {
       await Undo.run(steps);
     } catch (error) {
-      if (!isUnsettled(error)) this.local.clearVolumeIntent(volume, intent);
+      if (isUnsettled(error)) throw error;
+      if (earlier === undefined) this.local.clearVolumeIntent(volume, intent);
+      else this.local.noteVolumeIntent(earlier, earlier);
       throw error;
     }
     await finish();
@@ -93,5 +96,11 @@ export class IntentLog {
   }
 }
 
-const isUnsettled = (error: unknown): boolean =>
+const isSameNote = (noted: NotedIntent, volume: VolumeIntent, { kind = 'presence', snapshot = '' }: Partial<IntentDetail>): boolean =>
+  noted.kind === kind &&
+  noted.snapshot === snapshot &&
+  (['pool', 'project', 'type', 'name'] as const).every((key) => noted[key] === volume[key]);
+
+/** Whether files and row may disagree after this error, so that the note must stay. */
+export const isUnsettled = (error: unknown): boolean =>
   error instanceof Fault && (error.kind === 'unknown-outcome' || error.detail['leftBehind'] !== undefined);

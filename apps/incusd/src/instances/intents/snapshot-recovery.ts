@@ -111,10 +111,10 @@ export class SnapshotRecovery {
 
   /** In a shared pool also a committed one: the next member would bring back its former files. A trial runs on its new files on purpose. */
   private openRestores(id: number): NotedIntent[] {
-    if (this.runtime.isRunning(id) || this.runtime.trials.has(id)) return [];
+    if (this.runtime.trials.has(id)) return [];
     return this.local.volumeIntents().filter((noted) => {
       const instance = noted.kind === 'restore' && isOfInstance(noted) ? this.instanceOf(noted) : undefined;
-      return instance?.id === id && (!isCommitted(noted, instance) || this.volumes.isShared(noted));
+      return instance?.id === id && (isCommitted(noted, instance) ? this.volumes.isShared(noted) : !this.runtime.isRunning(id));
     });
   }
 

@@ -5,6 +5,7 @@ import { Fault } from '@incus/base/fault.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { LatePools } from '../../healing/late-pools.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { IntentLog } from '../../volumes/intent-log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InterruptedChanges } from '../startup/interrupted-changes.js';
 
@@ -80,6 +81,8 @@ test.each([
   ['copy', 'POST', '/1.0/instances', { name: 'copied', source: { type: 'copy', source: 'copy' } }],
   ['move', 'POST', '/1.0/instances/move', { migration: true, pool: 'other' }],
   ['publish', 'POST', '/1.0/images', { source: { type: 'instance', name: 'publish' } }],
+  ['resize', 'PATCH', '/1.0/instances/resize', { devices: { root: { type: 'disk', path: '/', pool: 'shared', size: '1GiB' } } }],
+  ['refresh', 'POST', '/1.0/instances', { name: 'refresh', source: { type: 'copy', source: 'c1', refresh: true, instance_only: true } }],
   ['backup', 'POST', '/1.0/instances/backup/backups', { name: 'b' }],
 ] as const)('a failed restore is undone before its content is used: %s', async (name, method, path, body) => {
   const use = (): Promise<string> =>
@@ -87,7 +90,16 @@ test.each([
   const mend = await restoreWithoutWayBack(name);
   const refusal = await use().finally(mend);
   await use();
-  expect([refusal, notes()]).toEqual([expect.stringMatching(/previous root disk.*No space/), []]);
+  expect([refusal, notes()]).toEqual([expect.stringContaining('No space'), []]);
+});
+
+test('an attempt that fails keeps the note of an earlier one', async () => {
+  const earlier = { pool: 'shared', project: 'default', type: 'custom', name: 'v', kind: 'restore', snapshot: '', value: 'first' } as const;
+  slice.local.noteVolumeIntent(earlier, earlier);
+  const attempt = slice.get(IntentLog).run(earlier, { kind: 'restore', value: 'second' }, () => Promise.reject(new Error('Refused')));
+  await expect(attempt).rejects.toThrow('Refused');
+  expect(slice.local.volumeIntents()).toEqual([earlier]);
+  slice.local.clearVolumeIntent(earlier, earlier);
 });
 
 test('an instance whose restore cannot be undone can still be configured', async () => {

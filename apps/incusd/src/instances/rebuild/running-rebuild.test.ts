@@ -11,6 +11,7 @@ import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
 import { TrialRuns } from './trial-runs.js';
 
 let slice: DaemonSlice;
@@ -123,6 +124,15 @@ test('an update takes the newest image although an older one is cached, and keep
   expect(readdirSync(join(slice.dir, 'containers/web'))).not.toContain('marker');
   expect(await slice.ok('GET', '/1.0/instances/web/snapshots')).toHaveLength(1);
   expect(await updates('name=web')).toMatchObject([{ status: 'current' }]);
+});
+
+test('in a shared pool, a failed removal of the previous version is repeated while the new one runs', async () => {
+  const image = publish();
+  jest.spyOn(slice.get<InstanceVolumes>(InstanceVolumes.token as never), 'isShared').mockReturnValue(true);
+  jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValueOnce(FULL).mockRejectedValueOnce(FULL);
+  expect(await slice.outcome(await update())).toContain('No space');
+  await until(() => slice.local.volumeIntents().length === 0, 20_000, 'the removal');
+  expect(runningImage()).toBe(image);
 });
 
 test('with start protection, an update is refused before the instance is stopped', async () => {

@@ -6,12 +6,15 @@ import { effectiveProject } from '@incus/db/repositories/projects.repository.js'
 import type { Store } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { Caller } from '../../access/caller.js';
+import { Log } from '../../log.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { Retries } from '../../storage/retries.js';
 import { StoreOf } from '../../store.port.js';
 import { IntentLog } from '../../volumes/intent-log.js';
 import { eventOf } from '../core/instance-events.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { Trial } from '../core/trial.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { trialNote } from '../intents/trial-note.js';
 import { afterRestart } from '../lifecycle/failed-restart.js';
 import { configChanges } from '../spec/volatile-keys.js';
@@ -24,13 +27,23 @@ const GENERATION = 'volatile.uuid.generation';
 /** Rebuilds a running instance. Its row changes, and its old files are deleted, only after the new version has proved to work. */
 @Injectable()
 export class RunningRebuild {
+  private readonly removals = new Retries<number>((instance, error) =>
+    this.log.error({ err: error, instance }, 'could not remove the previous version of an instance; retrying'),
+  );
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(RebuildWriter) private readonly writer: RebuildWriter,
     @Inject(TrialRuns) private readonly runs: TrialRuns,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+    @Log private readonly log: Log,
   ) {}
+
+  stop(): Promise<void> {
+    return this.removals.stop();
+  }
 
   /** Must be called inside the instance's turn. The image is unpacked while the old version still runs. */
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
@@ -42,6 +55,7 @@ export class RunningRebuild {
       } catch (error) {
         // With the wrong files in place, a start could do harm.
         if (error instanceof Fault && error.detail['leftBehind'] !== undefined) throw error;
+        if (this.isCommitted(plan)) this.finishLater(plan.instance);
         const resumed = this.runs.resume(caller, plan.instance);
         const reported = await afterRestart(error, resumed);
         if (reported !== error || this.isCommitted(plan)) throw reported;
@@ -83,6 +97,14 @@ export class RunningRebuild {
       const isUnknown = error instanceof Fault && error.kind === 'unknown-outcome';
       if (!isUnknown || !hasGeneration(await this.store.read((view) => findInstanceById(view, id)), plan)) throw error;
     }
+  }
+
+  /** In a shared pool, the member that heals the instance would bring the previous version back, and discard all writes of the new one. */
+  private finishLater({ id, nodeId }: InstanceRecord): void {
+    void this.removals.run(id, async () => {
+      const stored = this.store.readNow((view) => findInstanceById(view, id));
+      if (stored?.nodeId === nodeId) await this.interrupted.withOwnFiles(stored);
+    });
   }
 
   private isCommitted(plan: RebuildPlan): boolean {

@@ -116,4 +116,4 @@ const asFound = <Spec extends InstanceSpec>(spec: Spec): Spec => ({
 const disksOf = ({ expandedDevices }: InstanceRecord): unknown =>
   new Map(Object.entries(expandedDevices).flatMap(([name, device]) => (device['type'] === 'disk' ? [[name, { ...device }]] : [])));
 
-const rootSizeOf = ({ expandedDevices }: InstanceRecord): string | undefined => rootDisk(expandedDevices)[1]['size'];
+export const rootSizeOf = ({ expandedDevices }: InstanceRecord): string | undefined => rootDisk(expandedDevices)[1]['size'];

@@ -41,9 +41,9 @@ export class ShortStop {
     const beforeMoment = (): Promise<void> =>
       this.runtime.exclusive(id, 'move', async () => {
         const instance = await this.checks.checkInTurn(id, target, options);
-        await this.runtime.requireOwnFiles(id);
         attempt.wasRunning = this.runtime.isRunning(id);
         if (attempt.wasRunning) await this.restarts.stop(instance);
+        await this.runtime.requireOwnFiles(id);
         attempt.planned = await this.handover.plan(id, target, options);
         attempt.openedMs = Date.now();
         await this.handover.open(attempt.planned);

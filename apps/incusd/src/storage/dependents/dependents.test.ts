@@ -187,11 +187,13 @@ test('a committed restore counts, although its cleanup fails and the generation 
   expect(read()).toBe('live');
 });
 
-test('an instance does not start while a failed restore of its volume cannot be undone', async () => {
+test('a start and file access are refused while a failed restore of the volume cannot be undone', async () => {
   const instanceId = slice.store.readNow((view) => view.get<{ id: number }>('SELECT id FROM instances'))?.id;
   const value = JSON.stringify({ instanceId, generation: 'uncommitted' });
   slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'restore', value });
-  jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValueOnce(new Fault('internal', 'Busy'));
+  const busy = new Fault('internal', 'Busy');
+  jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValueOnce(busy).mockRejectedValueOnce(busy);
+  expect(await ask('DELETE', `${VOLUMES}/v/files?path=/note`)).toContain('An earlier restore of dependent volume "v"');
   expect(await ask('PUT', '/1.0/instances/c/state', { action: 'start' })).toContain('An earlier restore of dependent volume "v"');
 });
 

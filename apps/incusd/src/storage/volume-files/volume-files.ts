@@ -12,6 +12,7 @@ import { findVolume, volumeEvent } from '../custom-volumes.js';
 import { DaemonVolumes } from '../daemon-storage-volumes.js';
 import { PoolMounts } from '../pool-mounts.js';
 import { refOf, requireCustom } from '../volume-names.js';
+import { VolumeTurns } from '../volume-turns.js';
 
 /** File access to custom volumes. `volume/snapshot` as the name gives read-only access to a snapshot. */
 @Injectable()
@@ -20,6 +21,7 @@ export class VolumeFiles implements FileTrees {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
     @EventHubOf private readonly events: EventHub,
   ) {}
 
@@ -35,6 +37,7 @@ export class VolumeFiles implements FileTrees {
     });
     if (this.daemonVolumes.uses(volume)) throw invalid('The volume is used by Incus itself');
     if (volume.contentType !== 'filesystem') throw invalid(`Custom volumes of content type ${quote(volume.contentType)} have no files`);
+    await this.turns.settleRestoreOf(volume);
     const { driver, spec } = this.mounts.usable(pool);
     const ref = refOf(volume);
     return {

@@ -64,10 +64,10 @@ export class InstanceMoves implements InstanceMover {
     if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkInTurn(given.id, target, options);
-      await this.runtime.requireOwnFiles(instance.id);
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) await this.restarts.stop(instance);
       try {
+        await this.runtime.requireOwnFiles(instance.id);
         await this.relocator.relocate(caller, instance, target, options, signal);
       } catch (error) {
         throw wasRunning ? await afterRestart(error, this.restarts.startHere(caller, given.id, signal)) : error;

@@ -24,8 +24,10 @@ import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { adoptedConfig } from '../../core/own-identity.js';
+import { SnapshotRecovery } from '../../intents/snapshot-recovery.js';
 import { snapshotEvent } from '../../listing/snapshot-render.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
+import { isUnsettled } from '../../../volumes/intent-log.js';
 import type { DescribedVolume } from '../../../volumes/migration/migration-index.js';
 import { compareSnapshots } from '../../../volumes/snapshots/compare-snapshots.js';
 import { Snapshots } from '../../../volumes/snapshots/snapshots.js';
@@ -55,6 +57,7 @@ export class InstanceRefresh {
     @Inject(InstanceSnapshotKind) private readonly kind: InstanceSnapshotKind,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
+    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
   ) {}
 
   /** Reads the instance again. @throws Fault `invalid` if it runs */
@@ -73,6 +76,7 @@ export class InstanceRefresh {
     source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[],
     excludeOlder: boolean,
   ): Promise<readonly string[]> {
+    await this.interrupted.settleEarlier(instance);
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
     // The migration protocol has the times of instance snapshots in seconds.
     const { missing, extra } = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
@@ -96,10 +100,10 @@ export class InstanceRefresh {
       this.local.clearVolumeIntent(volume, note);
       for (const snapshot of names) this.local.clearVolumeIntent(volume, { snapshot });
     };
+    await this.interrupted.settleEarlier(instance);
     await Undo.run(async (undo) => {
       this.local.noteVolumeIntent(volume, note);
       for (const snapshot of names) this.local.noteVolumeIntent(volume, { snapshot });
-      undo.add('clear the intent notes', forget);
       await receive();
       undo.add('restore the previous content', () => this.snapshots.undoRestore(volume));
       for (const name of names) undo.add('remove a snapshot', () => this.snapshots.remove(volume, name));
@@ -117,6 +121,9 @@ export class InstanceRefresh {
         }
         tx.emit(eventOf(caller, 'instance-updated', instance));
       });
+    }).catch((error: unknown) => {
+      if (!isUnsettled(error)) forget();
+      throw error;
     });
     await this.snapshots.finishRestore(volume);
     forget();
