@@ -98,6 +98,7 @@ const STEPS = {
   },
   'Debian VM image'() {
     make('test/fixtures/images/debian-machine.mjs');
+    make('test/fixtures/images/debian-cloud.mjs');
   },
   'Docker image'() {
     make('test/fixtures/images/debian-docker.mjs');
