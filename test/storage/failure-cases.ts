@@ -7,12 +7,19 @@ import type { Case } from './driver-suite.js';
 import { failingAt } from './mortal-spawn.js';
 
 const VM: VolumeSpec = { type: 'virtual-machine', diskName: 'v', config: { size: '16MiB', 'size.state': '16MiB' } };
+const RENAMED: VolumeSpec = { ...VM, diskName: 'renamed' };
 
-type Change = (bed: Bed) => Promise<void>;
+type Change = Readonly<Record<'run' | 'undo', (bed: Bed) => Promise<void>>>;
 
-const restore: Change = ({ driver, pool }) => driver.snapshots.restore(pool, refOf(VM, 's'), never);
-const replace: Change = ({ driver, pool }) => driver.volumes.replace(pool, VM, { pool, from: refOf(VM, 's') }, never);
-const undo: Change = ({ driver, pool }) => driver.volumes.undoRestore(pool, VM);
+const restore: Change = {
+  run: ({ driver, pool }) => driver.snapshots.restore(pool, refOf(VM, 's'), never),
+  undo: ({ driver, pool }) => driver.volumes.undoRestore(pool, VM),
+};
+const replace: Change = { ...restore, run: ({ driver, pool }) => driver.volumes.replace(pool, VM, { pool, from: refOf(VM, 's') }, never) };
+const rename: Change = {
+  run: ({ driver, pool }) => driver.volumes.rename(pool, VM, RENAMED),
+  undo: ({ driver, pool }) => driver.volumes.finishRename(pool, RENAMED, VM),
+};
 
 /** Unlike a crash, a failed command leaves the daemon running, so no mount of the pool repairs a VM whose two parts disagree. */
 export const FAILURE_CASES: readonly Case[] = [
@@ -20,6 +27,7 @@ export const FAILURE_CASES: readonly Case[] = [
     const title = `failures: ${count === 1 ? 'one command fails' : 'all further commands fail'} at any moment`;
     return [
       { name: `${title}: restore a VM and undo that`, kinds: ['ceph', 'lvm', 'zfs'], run: (bed) => failEverywhere(bed, restore, count) },
+      { name: `${title}: rename a VM and undo that`, kinds: ['ceph', 'lvm', 'zfs'], run: (bed) => failEverywhere(bed, rename, count) },
       // Other pools restore by replacing.
       { name: `${title}: replace a VM and undo that`, kinds: ['ceph'], run: (bed) => failEverywhere(bed, replace, count) },
     ];
@@ -44,16 +52,17 @@ async function prepare(bed: Bed): Promise<void> {
   await bed.snapshot(VM, 's');
 }
 
-async function failEverywhere(bed: Bed, change: Change, count: number): Promise<void> {
+async function failEverywhere(bed: Bed, { run, undo }: Change, count: number): Promise<void> {
   await prepare(bed);
+  await bed.snapshot(VM, 't');
   let text = '';
   for (let at = 1, hasFailed = true; hasFailed; at++) {
     text = `round ${at}`;
     await write(bed, text);
-    // Whether the daemon would still have its note of the restore.
+    // Whether the daemon would still have its note of the change.
     const note = { isKept: false };
     const attempt = async (): Promise<void> => {
-      await change(bed);
+      await run(bed);
       note.isKept = true;
       await undo(bed);
       note.isKept = false;
@@ -64,6 +73,7 @@ async function failEverywhere(bed: Bed, change: Change, count: number): Promise<
       if (!hasFailed) assert.ifError(error);
       if (note.isKept || (error instanceof Fault && error.detail['leftBehind'] !== undefined)) await undo(bed);
       await requireContent(bed, text);
+      if (run === rename.run) assert.equal(await bed.readSnapshot(VM, 's'), 'old');
     } catch (cause) {
       throw new Error(`after "${String(error)}" at command ${at}: ${cause instanceof Error ? cause.stack : String(cause)}`, { cause });
     }
@@ -71,12 +81,12 @@ async function failEverywhere(bed: Bed, change: Change, count: number): Promise<
   }
   await bed.restart({ reboot: true });
   await requireContent(bed, text);
-  assert.equal(await bed.readSnapshot(VM, 's'), 'old');
+  for (const snapshot of ['s', 't']) assert.equal(await bed.readSnapshot(VM, snapshot), 'old');
 }
 
 async function deletion(bed: Bed): Promise<void> {
   await prepare(bed);
-  await restore(bed);
+  await restore.run(bed);
   await bed.removeVolume(VM);
   await bed.restart({ reboot: false });
   assert.deepEqual(await bed.driver.volumes.list(bed.pool), []);

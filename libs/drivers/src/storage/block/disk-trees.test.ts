@@ -1,7 +1,7 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { type DiskTrees, emptyPlaces, TreesWithDisks } from './disk-trees.js';
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { DIR } from '../dir/dir.driver.js';
@@ -33,6 +33,20 @@ class Life {
     if (++this.changes < this.changesMax) return;
     this.die();
     await new Promise(() => undefined);
+  }
+}
+
+/** The daemon lives on, while `count` changes fail. */
+class Outage extends Life {
+  constructor(
+    private readonly first: number,
+    public count: number,
+  ) {
+    super();
+  }
+
+  override async change(): Promise<void> {
+    if (++this.changes >= this.first && this.count-- > 0) throw new Error('The command failed');
   }
 }
 
@@ -77,6 +91,12 @@ class FolderTrees implements DiskTrees {
   async reach(): Promise<void> {}
 
   async move(from: string, to: string): Promise<void> {
+    // As on LVM.
+    if (/-snapshots\/[^/]+$/.test(from)) {
+      makePlace(to);
+      for (const name of readdirSync(from)) await this.move(join(from, name), join(to, name));
+      return rmSync(from, { recursive: true });
+    }
     await this.life.change();
     makePlace(join(to, '..'));
     renameSync(from, to);
@@ -142,7 +162,7 @@ const driverOf = (life: Life): TreeDriver => {
   return new TreeDriver(DIR, backEnd as TreeBackEnd, {
     sidecar: '',
     onProblem: (what, error) => {
-      throw new Error(what, { cause: error });
+      if (!(life instanceof Outage)) throw new Error(what, { cause: error });
     },
   });
 };
@@ -220,15 +240,19 @@ const STEPS: Readonly<Record<string, Step>> = {
   },
 };
 
+async function prepare(volume: VolumeRef, ...snapshots: readonly string[]): Promise<void> {
+  rmSync(pool.path, { recursive: true, force: true });
+  await driverOf(new Life()).pools.mount(pool);
+  write(volumePath(pool, volume), volume, 'new');
+  for (const name of snapshots) write(snapshotPath(pool, snapshotOf(volume, name)), volume, 'old');
+}
+
 test.each(KINDS.flatMap((volume) => Object.entries(STEPS).map(([name, step]) => ({ type: volume.type, name, volume, step }))))(
   'a disk and its files stay together wherever the daemon is killed: $name, $type',
   async ({ volume, step }) => {
     const other = { ...volume, diskName: 'other' };
     for (let at = 1, isKilled = true; isKilled; at++) {
-      rmSync(pool.path, { recursive: true, force: true });
-      await driverOf(new Life()).pools.mount(pool);
-      write(volumePath(pool, volume), volume, 'new');
-      write(snapshotPath(pool, snapshotOf(volume, 's')), volume, 'old');
+      await prepare(volume, 's');
       const life = new Life(at);
       isKilled = await Promise.race([life.ended, step.run(driverOf(life), volume, other).then(() => false)]);
       const next = driverOf(new Life());
@@ -247,3 +271,43 @@ test.each(KINDS.flatMap((volume) => Object.entries(STEPS).map(([name, step]) => 
     }
   },
 );
+
+const UNDONE: Readonly<Record<string, readonly [run: Step['run'], undo: Step['run']]>> = {
+  restore: [
+    (driver, volume) => driver.snapshots.restore(pool, snapshotOf(volume, 's'), new AbortController().signal),
+    (driver, volume) => driver.volumes.undoRestore(pool, volume),
+  ],
+  rename: [
+    (driver, volume, other) => driver.volumes.rename(pool, volume, other),
+    (driver, volume, other) => driver.volumes.finishRename(pool, other, volume),
+  ],
+};
+const TROUBLES: Readonly<Record<string, (at: number) => Life>> = {
+  'a kill': (at) => new Life(at),
+  'one failure': (at) => new Outage(at, 1),
+  'two failures': (at) => new Outage(at, 2),
+  'an outage': (at) => new Outage(at, Infinity),
+};
+
+describe.each(KINDS)('$type with two snapshots', (volume) => {
+  describe.each(Object.entries(UNDONE))('a %s and its undo', (_name, [run, undo]) => {
+    test.each(Object.entries(TROUBLES))('lose nothing by %s at any step', async (_trouble, troubleAt) => {
+      const other = { ...volume, diskName: 'other' };
+      for (let at = 1, isHit = true; isHit; at++) {
+        await prepare(volume, 's', 't');
+        const life = troubleAt(at);
+        const first = driverOf(life);
+        const work = run(first, volume, other).then(() => undo(first, volume, other));
+        await Promise.race([life.ended, Promise.allSettled([work])]);
+        isHit = life.changes >= at;
+        if (life instanceof Outage) life.count = 0;
+        const next = life instanceof Outage ? first : driverOf(new Life());
+        if (next !== first) await next.pools.mount(pool);
+        await undo(next, volume, other);
+        await next.volumes.activate(pool, volume);
+        const found = [volumePath(pool, volume), ...['s', 't'].map((name) => snapshotPath(pool, snapshotOf(volume, name)))];
+        expect([at, ...found.map((path) => read(path, volume))]).toEqual([at, 'new', 'old', 'old']);
+      }
+    });
+  });
+});

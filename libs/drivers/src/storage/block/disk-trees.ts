@@ -328,10 +328,16 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return { from, to };
   }
 
+  /** Whether the disk at a place still belongs to the step that has left it there. */
+  protected maySettle(_place: string): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
   /** Before trees are used: a failed step may have left the disk of one at the place of a different one. */
   protected async rejoinDisk(...paths: readonly string[]): Promise<void> {
     for (const [note, step] of this.halfDone) {
-      if (!paths.some((path) => [step.from, step.to, dirname(step.to)].includes(relative(this.pool.path, path)))) continue;
+      const volumes = [step.from ?? step.to, step.to].map(volumeOf);
+      if (!paths.some((path) => volumes.includes(volumeOf(relative(this.pool.path, path))))) continue;
       await this.rejoining.run(note, async () => {
         if (this.halfDone.has(note)) await this.settle(step);
         rmSync(note, { force: true });
@@ -343,19 +349,22 @@ export class TreesWithDisks implements Trees, TreeLimits {
   /** Takes back what was done to a disk alone. */
   private async settle({ from, to }: Step): Promise<boolean> {
     const path = join(this.pool.path, to);
-    if (existsSync(path) || !this.hasDisk(path)) return false;
     const place = this.placeOf(path);
-    if (from === undefined) {
-      await this.discardDisk(place);
-      return true;
-    }
-    const back = this.placeOf(join(this.pool.path, from));
-    const isFolder = /^[^/]+-snapshots\/[^/]+$/.test(to);
-    for (const name of isFolder ? readdirSync(place) : [])
-      if (!existsSync(join(back, name))) await this.disks.move(join(place, name), join(back, name));
-    if (!isFolder) await this.disks.move(place, back);
-    else if (readdirSync(place).length === 0) rmdirSync(place);
+    if (!this.hasDisk(path)) return false;
+    const back = from === undefined ? undefined : this.placeOf(join(this.pool.path, from));
+    if (back !== undefined && /^[^/]+-snapshots\/[^/]+$/.test(to)) await this.settleSnapshots(path, back);
+    else if (existsSync(path) || (back !== undefined && existsSync(back)) || !(await this.maySettle(place))) return false;
+    else await (back === undefined ? this.discardDisk(place) : this.disks.move(place, back));
     return true;
+  }
+
+  /** LVM renames the snapshots of a volume one by one, so any number of disks may be ahead of their files. */
+  private async settleSnapshots(path: string, back: string): Promise<void> {
+    const place = this.placeOf(path);
+    if (!existsSync(path) && !existsSync(back)) return this.disks.move(place, back);
+    for (const name of readdirSync(place))
+      if (!existsSync(join(path, name)) && !existsSync(join(back, name))) await this.disks.move(join(place, name), join(back, name));
+    if (readdirSync(place).length === 0) rmdirSync(place);
   }
 
   /** Flushes the writes of a running VM to its disk. */
@@ -450,6 +459,9 @@ function removeEmptyFolder(place: string): void {
   const folder = dirname(place);
   if (basename(dirname(folder)).endsWith('-snapshots') && readdirSync(folder).length === 0) rmdirSync(folder);
 }
+
+/** The same for a volume and its snapshots. @param path Relative to the pool. */
+const volumeOf = (path: string): string => path.replace(/^([^/]+)-snapshots(\/[^/]+).*/, '$1$2');
 
 async function removeBare(path: string): Promise<void> {
   if (existsSync(path)) await removeTree(path);

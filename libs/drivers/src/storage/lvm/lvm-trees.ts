@@ -345,9 +345,13 @@ export class LvmTrees implements FileTrees, TreeLimits {
   private async moveFolder(from: string, to: string): Promise<void> {
     for (const name of readdirSync(from)) await this.prepareName(join(from, name), join(to, name));
     await this.hide(from);
-    for (const name of readdirSync(from))
+    makePlace(to);
+    // Each directory follows its volume at once, so that a failure leaves them as a mount would find them.
+    for (const name of readdirSync(from)) {
       await lvm('lvrename', groupOf(this.pool), volumeNameOf(this.pool, join(from, name)), volumeNameOf(this.pool, join(to, name)));
-    renameSync(from, to);
+      renameSync(join(from, name), join(to, name));
+    }
+    rmdirSync(from);
   }
 
   /** Snapshots that stock Incus made without a thin pool go with their volume: they become volumes themselves. */

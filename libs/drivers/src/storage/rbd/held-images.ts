@@ -223,6 +223,12 @@ export class HeldImages {
     return isHolder;
   }
 
+  /** As Ceph has it now. */
+  async isHolder(image: string): Promise<boolean> {
+    const hold = this.holds.get(image);
+    return hold !== undefined && (await this.ownRecord(hold)) !== undefined;
+  }
+
   /** Makes the next use of the image release it and take it again. */
   distrust(image: string): void {
     const hold = this.holdOf(image);

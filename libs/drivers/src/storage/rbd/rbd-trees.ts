@@ -9,7 +9,7 @@ import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places
 import type { Handover } from '../contract/handover.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { disksOf, FOLDERS, makeFolders, STAGING, snapshotsPath, volumePath } from '../layout/volume-layout.js';
+import { disksOf, FOLDERS, makeFolders, STAGING, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { HeldImages, LANES } from './held-images.js';
@@ -199,6 +199,12 @@ export class RbdTrees extends TreesWithDisks {
     return source === 'staged' && target === 'snapshot' ? { to } : { from, to };
   }
 
+  /** A member that has taken the volume since may have given the same name to a snapshot of its own. */
+  protected override async maySettle(place: string): Promise<boolean> {
+    const { kind, image } = this.rbdDisks.placeAt(place);
+    return kind !== 'snapshot' || this.parts.held.isHolder(image);
+  }
+
   protected override isLinkedAtMount(place: string): boolean {
     return this.rbdDisks.placeAt(place).kind === 'volume';
   }
@@ -286,7 +292,7 @@ export class RbdTrees extends TreesWithDisks {
 
   private async undoFailedRename(volume: VolumeRef): Promise<void> {
     await this.parts.held.renames.undo(...this.volumes.possibleParts(volume).map(({ image }) => image));
-    await this.rejoinDisk(volumePath(this.pool, volume), snapshotsPath(this.pool, volume));
+    await this.rejoinDisk(volumePath(this.pool, volume));
   }
 
   private async leave(volume: VolumeRef): Promise<void> {

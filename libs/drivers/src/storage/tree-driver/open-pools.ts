@@ -22,7 +22,7 @@ export class OpenPools {
 
   constructor(
     private readonly backEnd: TreeBackEnd,
-    private readonly onProblem: OnProblem,
+    readonly onProblem: OnProblem,
   ) {}
 
   get paths(): string[] {

@@ -79,9 +79,7 @@ export class TreeRestores {
 
   /** Before the volume is deleted: a recovery would bring its former content back as a volume without a row. */
   async abandon(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    const former = this.formerPath(pool, volume);
-    const isUnfinished = existsSync(former) || existsSync(formerPath(disksOf(pool).path, volume));
-    if (isUnfinished && !this.pools.stranded.has(former)) await this.finish(pool, volume);
+    if (this.hasFormer(pool, volume) && !this.pools.stranded.has(this.formerPath(pool, volume))) await this.finish(pool, volume);
   }
 
   async undo(pool: PoolSpec, volume: VolumeRef): Promise<void> {
@@ -166,7 +164,12 @@ export class TreeRestores {
   private async requireFinished(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await this.pools.locate(pool, volume);
     const former = this.formerPath(pool, volume);
-    if (await exists(former)) throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
+    if (this.hasFormer(pool, volume)) throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
+  }
+
+  /** A removal that failed may have left only the disk. */
+  private hasFormer(pool: PoolSpec, volume: VolumeRef): boolean {
+    return existsSync(this.formerPath(pool, volume)) || existsSync(formerPath(disksOf(pool).path, volume));
   }
 
   private formerPath(pool: PoolSpec, volume: VolumeRef): string {

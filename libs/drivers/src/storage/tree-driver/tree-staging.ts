@@ -1,7 +1,7 @@
-import { Undo } from '@incus/base/undo.js';
 import { isOutOfSpace } from '../block/file-systems.js';
 import type { CopySource, Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { closeVolumeAsync, freeVolumePath, volumePath } from '../layout/volume-layout.js';
+import { reporting } from '../programs/programs.js';
 import type { OpenPool, OpenPools } from './open-pools.js';
 
 /** Gives a complete tree its final path. */
@@ -40,14 +40,17 @@ export class TreeStaging {
     const trees = await this.pools.trees(pool);
     const staged = this.pools.stagingPath(pool, 'copy');
     signal.throwIfAborted();
-    await Undo.run(async (undo) => {
-      undo.add('remove the copy', () => trees.discard(staged));
+    try {
       if (typeof source === 'function') {
         await trees.make(staged, volume);
         await source(staged, trees.disk(staged));
       } else await trees.copy(source, staged, signal, volume);
       await place(staged);
-    });
+    } catch (error) {
+      // The first error tells whether the volume itself needs a recovery.
+      await reporting(this.pools.onProblem, `Failed to remove "${staged}". The next start tries again`, () => trees.discard(staged));
+      throw error;
+    }
   }
 
   /** As {@link copy}, into a tree with the size and format of an existing volume. */

@@ -173,8 +173,11 @@ export class TreeVolumes implements Volumes {
     await checkChange(trees, pool, from, { action: 'rename' });
     await this.endFileServers(pool, from);
     await Undo.run(async (undo) => {
+      // A move can also fail after its rename, at the mount.
+      undo.add('rename the volume back', async () => {
+        if (await exists(target)) await this.finishRename(pool, to, from);
+      });
       await trees.move(volumePath(pool, from), target);
-      undo.add('rename the volume back', () => trees.move(target, volumePath(pool, from)));
       await moveIfNeeded(trees, snapshotsPath(pool, from), snapshotsPath(pool, to));
     });
   }
