@@ -209,11 +209,10 @@ export class VolumeCopyService {
     for (const snapshot of missing)
       await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
     const { driver, spec } = this.mounts.usable(target.pool);
-    await this.notes.restore(target, async (undo) => {
+    await this.notes.restore({ driver, spec }, target, async (undo) => {
       undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
       await driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal);
       await requireCountedSize(this.store, found.volume, driver.volumes.path(spec, refOf(target)));
-      await driver.volumes.finishRestore(spec, refOf(target));
     });
     await reconcileSize();
   }
@@ -230,14 +229,13 @@ export class VolumeCopyService {
     if (driver.transfers.replicate === undefined) return false;
     const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
     let isDone = false;
-    await this.notes.restore(target, async (undo) => {
+    await this.notes.restore({ driver, spec }, target, async (undo) => {
       isDone = (await driver.transfers.replicate?.(spec, specOf(target), source, order)) === true;
       if (!isDone) return;
       undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
       for (const snapshot of order.snapshots)
         undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot }));
       await requireCountedSize(this.store, target, driver.volumes.path(spec, refOf(target)));
-      await driver.volumes.finishRestore(spec, refOf(target));
       await this.store.transaction(async (tx) => {
         for (const snapshot of missing) {
           await insertVolumeSnapshot(tx, { ...snapshot, volumeId: target.id });

@@ -4,6 +4,8 @@ import type { Undo } from '@incus/base/undo.js';
 import type { IntentDetail, NotedIntent, VolumeIntent } from '@incus/db/local/local-store.js';
 import { isVolumeContentType, type StorageVolumeRecord, type VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
 import { IntentLog } from '../volumes/intent-log.js';
+import type { UsablePool } from '../volumes/usable-pool.js';
+import { refOf } from './volume-names.js';
 
 export type OwnVolume = VolumeKey & Pick<StorageVolumeRecord, 'contentType'>;
 
@@ -43,9 +45,9 @@ export class VolumeNotes {
     return this.intents.run(intentOf(from), { kind: 'rename', value }, work);
   }
 
-  /** Wraps a restore or refresh. */
-  restore(volume: OwnVolume, work: (undo: Undo) => Promise<void>): Promise<void> {
-    return this.intents.run(intentOf(volume), { kind: 'restore' }, work);
+  /** Wraps a restore or refresh, and then removes the former content. If that fails, the volume's next turn tries again. */
+  restore({ driver, spec }: UsablePool, volume: OwnVolume, work: (undo: Undo) => Promise<void>): Promise<void> {
+    return this.intents.run(intentOf(volume), { kind: 'restore' }, work, () => driver.volumes.finishRestore(spec, refOf(volume)));
   }
 
   /** Wraps a change that a dependent volume makes with its instance. After any failure the intent stays, and the rows decide. */

@@ -46,7 +46,7 @@ export class VolumeRebuildService {
     const volume = await this.store.read((view) => this.checked(view, caller, named));
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    await this.notes.restore(volume, async (undo) => {
+    await this.notes.restore({ driver, spec }, volume, async (undo) => {
       await driver.volumes.empty(spec, { ...ref, config: volume.config }, signal);
       undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, ref));
       await this.store.transaction(async (tx) => {
@@ -55,7 +55,6 @@ export class VolumeRebuildService {
         await updateStorageVolume(tx, id, { description, config: kept });
         tx.emit(volumeEvent(caller, 'storage-volume-updated', volume));
       });
-      await driver.volumes.finishRestore(spec, ref);
     });
   }
 

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { IntentDetail, LocalStore, NotedIntent, VolumeIntent } from '@incus/db/local/local-store.js';
 import { Log } from '../log.js';
@@ -35,6 +35,8 @@ export class IntentLog {
   ): Promise<void> {
     this.forgetSettled();
     const earlier = this.noted().find((noted) => isSameNote(noted, volume, intent));
+    // Its former content is still there, and the undo of this restore would bring that back.
+    if (earlier?.kind === 'restore') throw conflict(`An earlier restore of "${volume.name}" could not be completed. See the daemon's log`);
     this.local.noteVolumeIntent(volume, intent);
     try {
       await Undo.run(steps);

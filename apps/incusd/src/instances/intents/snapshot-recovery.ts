@@ -121,7 +121,8 @@ export class SnapshotRecovery {
   private async settleName(volume: InstanceVolume, newName: string, underOldName: InstanceRecord | undefined): Promise<void> {
     const renamed = { ...volume, name: newName, key: instanceKey(volume.project, newName) };
     if (underOldName === undefined) await this.volumes.finishRename(volume, renamed);
-    else await this.volumes.finishRename(renamed, volume);
+    // The instance may have left this member since, and a different one have taken the new name.
+    else if (this.instanceOf(renamed) === undefined) await this.volumes.finishRename(renamed, volume);
   }
 
   private snapshotsOf(volume: InstanceVolume, instance: InstanceRecord | undefined): SnapshotPlaces {
@@ -135,7 +136,7 @@ export class SnapshotRecovery {
     };
   }
 
-  private instanceOf(noted: NotedIntent): InstanceRecord | undefined {
+  private instanceOf(noted: Pick<NotedIntent, 'project' | 'name'>): InstanceRecord | undefined {
     return this.store.readNow((view) => findInstance(view, noted.project, noted.name));
   }
 }

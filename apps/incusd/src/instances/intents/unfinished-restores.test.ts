@@ -93,11 +93,14 @@ test.each([
   expect([refusal, notes()]).toEqual([expect.stringContaining('No space'), []]);
 });
 
-test('an attempt that fails keeps the note of an earlier one', async () => {
-  const earlier = { pool: 'shared', project: 'default', type: 'custom', name: 'v', kind: 'restore', snapshot: '', value: 'first' } as const;
+test.each([
+  ['restore', 'An earlier restore'],
+  ['rename', 'Refused'],
+] as const)('a %s that fails keeps the note of an earlier one', async (kind, message) => {
+  const earlier = { pool: 'shared', project: 'default', type: 'custom', name: 'v', kind, snapshot: '', value: 'first' } as const;
   slice.local.noteVolumeIntent(earlier, earlier);
-  const attempt = slice.get(IntentLog).run(earlier, { kind: 'restore', value: 'second' }, () => Promise.reject(new Error('Refused')));
-  await expect(attempt).rejects.toThrow('Refused');
+  const attempt = slice.get(IntentLog).run(earlier, { kind, value: 'second' }, () => Promise.reject(new Error('Refused')));
+  await expect(attempt).rejects.toThrow(message);
   expect(slice.local.volumeIntents()).toEqual([earlier]);
   slice.local.clearVolumeIntent(earlier, earlier);
 });

@@ -175,7 +175,7 @@ export class VolumeSinkService {
     const withSnapshots = offered.length > 0 && !post.source.volume_only;
     const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: true, withSnapshots });
     const ref = refOf(target);
-    await this.notes.restore(target, async (undo) => {
+    await this.notes.restore(pool, target, async (undo) => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: true, twice: false, signal };
       undo.add('put the former content back', () => pool.driver.volumes.undoRestore(pool.spec, ref));
       await pool.driver.transfers.receive(pool.spec, specOf(volume), {
@@ -193,7 +193,6 @@ export class VolumeSinkService {
         }
       });
     });
-    await pool.driver.volumes.finishRestore(pool.spec, ref);
     await reconcileVolumeSize(this.store, pool, volume);
   }
 
