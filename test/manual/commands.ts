@@ -23,12 +23,15 @@ export function commandsOf(markdown: string): PageCommand[] {
   });
 }
 
+const hasOpenQuote = (text: string): boolean =>
+  /^(?:[^"'\\#]|(?<=\S)#|\\.|"(?:[^"\\]|\\.)*"|'[^']*')*(?:"(?:[^"\\]|\\.)*|'[^']*)$/s.test(text);
+
 function inScript(lines: readonly string[], first: number): PageCommand[] {
   const commands: PageCommand[] = [];
   for (let at = 0; at < lines.length; at++) {
     const start = at;
     if (/^\s*(#|$)/.test(lines[at] ?? '')) continue;
-    while (lines[at]?.endsWith('\\') === true) at++;
+    while (at < lines.length && (lines[at]?.endsWith('\\') === true || hasOpenQuote(lines.slice(start, at + 1).join('\n')))) at++;
     const end = /(?<!<)<<-?'?(\w+)/.exec(lines[at] ?? '')?.[1];
     if (end !== undefined) at = lines.indexOf(end, at);
     if (at < 0) throw new Error(`The here-document in line ${first + start} has no end`);

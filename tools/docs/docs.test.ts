@@ -115,4 +115,9 @@ describe('the release stage runs the manual', () => {
       { text: 'incus exec web -- sh', line: 11, typed: ['id'] },
     ]);
   });
+
+  test('a quoted word may span lines, and a comment opens none', () => {
+    const commands = ['echo "#one\ntwo"', "ls # the user's", 'id'];
+    expect(commandsOf(['```sh', ...commands, '```'].join('\n')).map(({ text }) => text)).toEqual(commands);
+  });
 });

@@ -57,7 +57,7 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       // OpenSSL asks twice for a password.
       { at: 'openssl pkcs12', input: 'echo secret; echo secret' },
       {
-        at: 'incus config trust add-certificate',
+        at: 'incus config set core.https_address',
         after: `get() { curl -s --cacert /var/lib/incus/server.crt --cert-type P12 --cert browser.pfx:secret https://one:8443$1; }
           get /ui/ | has interface; get /1.0 | has '"auth":"trusted"'`,
       },

@@ -39,6 +39,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
   { page: 'docs/etcd.md', commands: /--etcd /, reason: 'Needs etcd. test/system/cluster-etcd.test.ts runs it against one' },
   { page: 'docs/identity.md', commands: /^fga /, reason: 'The client of OpenFGA is not packaged for Debian' },
   { page: 'docs/networks.md', commands: /sriov/, reason: 'Needs a network card with SR-IOV' },
+  {
+    page: 'docs/networks.md',
+    commands: /openvswitch|ovsbr0/,
+    reason: 'Needs Open vSwitch. test/release/network-extensions.test.ts runs such commands',
+  },
   { page: 'docs/storage.md', commands: /\btank\b/, reason: 'Needs ZFS in the kernel. test/storage runs it in a VM' },
   { page: 'docs/virtual-machines.md', commands: / (pci address|gpu pci|nic nictype=physical)/, reason: 'Needs PCI devices and an IOMMU' },
   {

@@ -63,7 +63,10 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
   },
   'docs/storage.md': {
     setup: 'minimal_server; disk sdb; echo hello >notes.txt',
-    steps: [{ at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' }],
+    steps: [
+      { at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' },
+      { at: 'incus config device add db', before: 'incus launch debian db' },
+    ],
   },
   'docs/buckets.md': {
     setup: 'minimal_server',

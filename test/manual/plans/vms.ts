@@ -43,7 +43,9 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
     steps: [{ at: 'incus cluster group get', after: 'has sse2 <$OUTPUT' }],
   },
   'docs/import-vms.md': {
-    setup: `minimal_server; allow_vms; mkdir exported; incus image export images:debian/12 exported --vm
+    // The test disk boots by UEFI, but has no partition table that would tell so.
+    setup: `minimal_server; allow_vms; incus profile set default security.csm=false
+      mkdir exported; incus image export images:debian/12 exported --vm
       mv $(grep -l ^QFI exported/*) debian-13-genericcloud-amd64.qcow2
       qemu-img create -q -f vmdk data.vmdk 8M; mkdir -p ~/.ssh; echo ssh-ed25519 AAAA >~/.ssh/id_ed25519.pub`,
     steps: [{ at: 'incus stop web', before: booted('web') }],
@@ -60,6 +62,7 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
     setup: `${WITH_V1}; incus stop v1`,
     steps: [
       { at: 'incus low-level nvram edit', input: 'incus low-level nvram get v1 Boot0001 --format=yaml' },
+      { at: 'incus profile set signed', before: 'incus profile create signed; certificate our-db; mv our-db.crt our-db.pem' },
       { at: 'incus low-level nvram set v1 Boot0010', after: 'incus low-level nvram get v1 Boot0010 | has Debian' },
     ],
   },
