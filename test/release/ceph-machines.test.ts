@@ -2,6 +2,8 @@
  * Claim: a VM on Ceph migrates live without a copy of its disks, and a backup reads only the blocks that Ceph reports as changed.
  * Method: two members and one small guest.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
@@ -90,7 +92,15 @@ test('backups of a running VM follow its changes by snapshots in Ceph, also afte
   expect(report).toMatch(/source/);
   expect(report).not.toMatch(/Not compared/);
   incus('storage volume detach shared extra v1');
-  incus('delete v1');
+  // A different program keeps a copy of the mount, below which the live migration has left files.
+  const stranger = spawn('unshare', ['--mount', '--propagation=private', 'sh', '-c', 'echo; exec cat']);
+  try {
+    await once(stranger.stdout, 'data');
+    incus('delete v1');
+  } finally {
+    stranger.stdin.end();
+    await once(stranger, 'exit');
+  }
   incus('backup restore offsite v1 v1');
   incus('start v1');
   expect(await inGuest('cat /disk/mark')).toBe('third');

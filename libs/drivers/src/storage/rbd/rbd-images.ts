@@ -1,4 +1,5 @@
 import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
+import { readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
@@ -81,6 +82,19 @@ export abstract class RbdImages {
       await dropMountCopies(this.pool, shown);
       await this.discard(await view);
     }
+  }
+
+  /** After {@link hide}. A live migration leaves a copy of the VM's files below the mount, and only an empty directory can be replaced. */
+  async dropMountCopies(path: string): Promise<void> {
+    const { kind, image, volume } = this.placeAt(path);
+    const mayHaveCopy = kind === 'volume' && volume?.type === 'virtual-machine' && this.parts.held.isLocked(image) && existsSync(path);
+    for (const name of mayHaveCopy ? await readdir(path) : []) {
+      // A rename cannot take files out of a volume that has been mounted again meanwhile.
+      const aside = stagingPath(this.pool.path, 'place');
+      await rename(join(path, name), aside);
+      await rm(aside, { recursive: true });
+    }
+    await dropMountCopies(this.pool, path);
   }
 
   async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
@@ -181,7 +195,7 @@ export abstract class RbdImages {
     if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
     await held.renames.undo(image);
     await this.hide(path);
-    await dropMountCopies(this.pool, path);
+    await this.dropMountCopies(path);
     this.sealed.delete(path);
     if (kind === 'snapshot') await zombies.retireSnapshot(image, snapshot);
     else if (kind === 'former') await zombies.retireSnapshot(image, MARKS.former);
@@ -298,7 +312,7 @@ export abstract class RbdImages {
 
   private async setMark(path: string, mark: string): Promise<void> {
     const { image } = this.placeAt(path);
-    await dropMountCopies(this.pool, path);
+    await this.dropMountCopies(path);
     await this.parts.content.requireUnused(image);
     await this.changeMarks(image, this.parts.osd.snapshot(image, mark));
   }

@@ -3,7 +3,7 @@ import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { dropMountCopies, makePlace } from '../block/mounted-places.js';
+import { makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { removeTree } from '../trees/tree-removal.js';
@@ -133,7 +133,7 @@ export class RbdVolumes {
       await held.requireAnswer(image);
       const places = [snapshotsPath(trees.pool, volume), trees.formerOf(path), path];
       for (const place of places) await trees.hide(place);
-      await dropMountCopies(this.pool, path);
+      await trees.dropMountCopies(path);
       await held.release(image);
       for (const place of places) if (existsSync(place)) await rmdir(place).catch(() => removeTree(place));
     }
