@@ -10,7 +10,7 @@ import { LocalStoreOf } from '../store.port.js';
  * member's own database, and removes the note when files and row agree again.
  *
  * 1. A failed step is undone at once, with all steps before it.
- * 2. If that fails too, or nobody knows whether the row was committed, the note stays. So does that of an earlier attempt.
+ * 2. If that fails too, or the outcome of the commit is unknown, the note stays. A failed attempt never clears an earlier note.
  * 3. The next start of the daemon completes what is noted, or takes it back: the row decides.
  */
 @Injectable()

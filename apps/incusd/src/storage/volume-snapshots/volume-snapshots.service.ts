@@ -22,7 +22,7 @@ import { lifecycleEvent } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { VolumeNotes } from '../volume-notes.js';
 import { requireAllowed } from '../../volumes/restrictions.js';
 import { Snapshots } from '../../volumes/snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes.js';
@@ -45,7 +45,7 @@ interface Found {
 export class VolumeSnapshotsService {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
@@ -142,16 +142,11 @@ export class VolumeSnapshotsService {
         if (findVolumeSnapshot(view, volume.id, name) === undefined) throw notFound('Snapshot not found');
       });
       const ref = snapshotRef(volume, name);
-      await this.intents.run(
-        this.kind.volume(volume),
-        { kind: 'restore' },
-        async (undo) => {
-          await driver.snapshots.restore(spec, ref, caller.signal);
-          undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(volume)));
-          await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
-        },
-        () => driver.volumes.finishRestore(spec, ref),
-      );
+      await this.notes.restore({ driver, spec }, volume, async (undo) => {
+        await driver.snapshots.restore(spec, ref, caller.signal);
+        undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(volume)));
+        await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
+      });
       await reconcileVolumeSize(this.store, { driver, spec }, volume);
       await this.store.transaction(async (tx) => {
         const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];

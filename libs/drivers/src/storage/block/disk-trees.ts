@@ -352,9 +352,13 @@ export class TreesWithDisks implements Trees, TreeLimits {
     const place = this.placeOf(path);
     if (!this.hasDisk(path)) return false;
     const back = from === undefined ? undefined : this.placeOf(join(this.pool.path, from));
-    if (back !== undefined && /^[^/]+-snapshots\/[^/]+$/.test(to)) await this.settleSnapshots(path, back);
-    else if (existsSync(path) || (back !== undefined && existsSync(back)) || !(await this.maySettle(place))) return false;
-    else await (back === undefined ? this.discardDisk(place) : this.disks.move(place, back));
+    if (back !== undefined && /^[^/]+-snapshots\/[^/]+$/.test(to)) {
+      await this.settleSnapshots(path, back);
+      return true;
+    }
+    const isHalfDone = !existsSync(path) && (back === undefined || !existsSync(back));
+    if (!isHalfDone || !(await this.maySettle(place))) return false;
+    await (back === undefined ? this.discardDisk(place) : this.disks.move(place, back));
     return true;
   }
 

@@ -89,7 +89,7 @@ export abstract class RbdImages {
     const { kind, image, volume } = this.placeAt(path);
     const mayHaveCopy = kind === 'volume' && volume?.type === 'virtual-machine' && this.parts.held.isLocked(image) && existsSync(path);
     for (const name of mayHaveCopy ? await readdir(path) : []) {
-      // A rename cannot take files out of a volume that has been mounted again meanwhile.
+      // Rename before deleting: if the volume is mounted again, the rename fails with EXDEV and its files are safe.
       const aside = stagingPath(this.pool.path, 'place');
       await rename(join(path, name), aside);
       await rm(aside, { recursive: true });
