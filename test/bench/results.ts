@@ -10,12 +10,12 @@ const LOAD = loadavg()[0] ?? 0;
 export const conditions = (): string =>
   `${cpus().length} cores with a load of ${LOAD.toFixed(1)} at the start, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.`;
 
-/** Replaces a benchmark's section of docs/performance.md. Only whole runs do that, so that no section mixes two runs. */
+/** Replaces a benchmark's section of docs/reference/performance.md. Only whole runs do that, so that no section mixes two runs. */
 export function writeResult(
   name: 'storage' | 'backups' | 'store' | 'cluster' | 'machines' | 'access' | 'lists' | 'ovn' | 'oci' | 'console' | 'ceph',
   text: string,
 ): void {
   writeFileSync(join(ROOT, `test/bench/results/${name}.md`), `${text.trim()}\n`);
   const { status } = spawnSync(process.execPath, [join(ROOT, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
-  if (status !== 0) throw new Error('Failed to write docs/performance.md. Run "npm run gen"');
+  if (status !== 0) throw new Error('Failed to write docs/reference/performance.md. Run "npm run gen"');
 }

@@ -96,7 +96,7 @@ afterAll(() => {
       reply.pipe(process.stdout);
     })`;
     const get = (path: string): string => system.ok('/usr/lib/incus-ts/bin/node', '-e', script, path);
-    for (const page of ['/ui/instances', '/documentation/installing.html']) {
+    for (const page of ['/ui/instances', '/documentation/start/installing.html']) {
       const [, asset = ''] = /<script [^>]*src="([^"]+)"/.exec(get(page)) ?? [];
       expect(asset).toContain('/assets/');
       expect(get(asset)).toContain('document');

@@ -16,7 +16,7 @@ jest.setTimeout(600_000);
 const OURS = { client: 'ours' } as const;
 
 /**
- * docs/cluster-recovery.md, step by step, with a running instance and a volume on every member. On fake drivers: the same with
+ * docs/protection/cluster-recovery.md, step by step, with a running instance and a volume on every member. On fake drivers: the same with
  * containers is `cluster-rejoin-lxc.test.ts`.
  */
 describe('what an operator does when', () => {

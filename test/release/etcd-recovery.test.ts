@@ -7,7 +7,7 @@ import { freeClusterPort } from '../fixtures/free-port.js';
 import { offlineCommand } from '../fixtures/offline-command.js';
 import { until } from '../fixtures/until.js';
 
-/** Claim: the procedures of docs/etcd.md work. Method: two members on fake drivers, and two real etcds with different CAs. */
+/** Claim: the procedures of docs/clusters/etcd.md work. Method: two members on fake drivers, and two real etcds with different CAs. */
 let etcds: [TestEtcd, TestEtcd];
 let one: TestDaemon;
 let two: TestDaemon;

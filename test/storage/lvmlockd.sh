@@ -1,5 +1,5 @@
 #!/bin/bash
-# `lvmlockd.sh HOST_ID [IO_TIMEOUT]` in a machine for the tests of storage: starts sanlock and lvmlockd as docs/shared-lvm.md says, but without
+# `lvmlockd.sh HOST_ID [IO_TIMEOUT]` in a machine for the tests of storage: starts sanlock and lvmlockd as docs/storage/shared-lvm.md says, but without
 # a watchdog. A lease lasts eight I/O timeouts, and joining a lockspace takes two.
 set -eu
 printf 'global { use_lvmlockd = 1 }\nbackup { backup = 0 archive = 0 }\n' >/etc/lvm/lvm.conf

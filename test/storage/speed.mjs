@@ -1,4 +1,4 @@
-/** `npm run test:storage -- --speed [KIND...]`: the times of speed.sh as a section of docs/performance.md. */
+/** `npm run test:storage -- --speed [KIND...]`: the times of speed.sh as a section of docs/reference/performance.md. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';

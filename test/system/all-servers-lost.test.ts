@@ -5,7 +5,7 @@ import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
 import { freeClusterPort } from '../fixtures/free-port.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 
-/** docs/all-servers-lost.md for a standalone server. test/release/all-servers-lost.test.ts has a cluster, volumes and the failures. */
+/** docs/protection/all-servers-lost.md for a standalone server. test/release/all-servers-lost.test.ts has a cluster, volumes and the failures. */
 
 const outside = mkdtempSync('/tmp/incus-ts-offsite-');
 writeFileSync(join(outside, 'password'), 'secret');

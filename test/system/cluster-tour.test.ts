@@ -8,7 +8,7 @@ import { enableCluster, loseQuorum, NO_QUORUM } from '../fixtures/log-engine.js'
 
 jest.setTimeout(240_000);
 
-/** What docs/clusters.md tells, told by doing it: by the stock client, where there is one, and by ours. */
+/** What docs/clusters/clusters.md tells, told by doing it: by the stock client, where there is one, and by ours. */
 
 /** A port whose neighbour 10,000 above is free as well: the cluster's log is there. */
 async function freePort(): Promise<number> {

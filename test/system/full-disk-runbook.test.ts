@@ -9,9 +9,9 @@ import { until } from '../fixtures/until.js';
 let cluster: FakeCluster;
 let disk: string;
 
-/** The commands of docs/full-disk.md, block by block. The full member is m1 here. */
+/** The commands of docs/storage/full-disk.md, block by block. The full member is m1 here. */
 const [stopping = [], deleting = [], evacuating = []] = [
-  ...readFileSync(join(import.meta.dirname, '../../docs/full-disk.md'), 'utf8').matchAll(/^```sh\n(.*?)\n```/gms),
+  ...readFileSync(join(import.meta.dirname, '../../docs/storage/full-disk.md'), 'utf8').matchAll(/^```sh\n(.*?)\n```/gms),
 ].map(([, block = '']) => block.replaceAll('m3', 'm1').split('\n'));
 
 const runAll = (lines: readonly string[]): void => {

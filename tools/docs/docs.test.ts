@@ -86,6 +86,16 @@ describe.each(named(MANUAL))('%s', (_name, path) => {
   });
 });
 
+test('the pages that sources name exist', () => {
+  const sources = FILES.filter((path) => /\.(tsx?|mjs|sh|ya?ml)$/.test(path) && !path.endsWith('tools/docs/manual.test.ts'));
+  const missing = named(sources).flatMap(([name, path]) =>
+    Array.from(readFileSync(path, 'utf8').matchAll(/\bdocs\/[a-z\d/-]+\.md/g), ([page]) => page)
+      .filter((page) => page !== 'docs/decisions/index.md' && !existsSync(join(ROOT, page)))
+      .map((page) => `${name}: ${page}`),
+  );
+  expect(missing).toEqual([]);
+});
+
 test('the architecture names every directory of the daemon', () => {
   const page = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
   const folders = readdirSync(join(ROOT, 'apps/incusd/src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());

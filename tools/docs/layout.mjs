@@ -1,19 +1,22 @@
 /** The HTML around a page: header, side bar, table of contents and search dialog. */
 import { escaped } from './markdown.mjs';
+import { redirectScript } from './redirects.mjs';
 
 /**
  * @import { Heading } from './markdown.mjs'
+ * @import { Redirects } from './redirects.mjs'
  * @import { Group } from './sidebar.mjs'
  * @typedef {{ file: string, title: string, html: string, headings: readonly Heading[] }} Page
  * @typedef {object} Site
  * @property {string} base
  * @property {string | undefined} consoleUrl
  * @property {readonly Group[]} sidebar
- * @property {{ style: string, scripts: readonly string[], icon: string, index: string }} assets Their URLs.
+ * @property {ReadonlyMap<string, Redirects>} redirects By file.
+ * @property {{ style: string, scripts: readonly string[], redirect: string, icon: string, index: string }} assets Their URLs.
  */
 
 /** @param {Page} page @param {Site} site */
-export const layOut = ({ file, title, html, headings }, { base, consoleUrl, sidebar, assets }) => `<!doctype html>
+export const layOut = ({ file, title, html, headings }, { base, consoleUrl, sidebar, redirects, assets }) => `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -22,6 +25,7 @@ export const layOut = ({ file, title, html, headings }, { base, consoleUrl, side
 <link rel="icon" href="${assets.icon}">
 <link rel="stylesheet" href="${assets.style}">
 ${assets.scripts.map((url) => `<script type="module" blocking="render" src="${url}"></script>`).join('\n')}
+${redirects.has(file) ? redirectScript(redirects.get(file) ?? {}, assets.redirect) : ''}
 </head>
 <body>
 <a class="skip" href="#_content">Skip to the content</a>

@@ -3,16 +3,22 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { layOut } from './layout.mjs';
 import { renderPage } from './markdown.mjs';
+import { MOVED } from './moved.mjs';
 import { Output } from './output.mjs';
+import { redirectPage, redirectsByFile } from './redirects.mjs';
 import { sidebarOf } from './sidebar.mjs';
 
 export const DAEMON_BASE = '/documentation/';
 const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-variable/inter');
 const README = 'README.md';
+const CONTENTS = 'docs/contents.md';
 const DECISIONS = 'docs/decisions/index.md';
 
-/** @param {{ root: string, out: string, base: string }} place `root` has the README; `base` is the path of the site, with both slashes. */
-export function writeManual({ root, out, base }) {
+/**
+ * @param {{ root: string, out: string, base: string }} place `root` has the README; `base` is the path of the site, with both slashes.
+ * @param {typeof MOVED} moved
+ */
+export function writeManual({ root, out, base }, moved = MOVED) {
   const output = new Output(out, base);
   const sources = sourcesBelow(root);
   /** @param {string} from The Markdown file that has the link. */
@@ -33,10 +39,13 @@ export function writeManual({ root, out, base }) {
   const site = {
     base,
     consoleUrl: base === DAEMON_BASE ? '/ui/' : undefined,
-    sidebar: sidebarOf(sources.get(README) ?? '', linksOf(README).page, new Map(index.map(({ url, title }) => [url, title]))),
+    sidebar: sidebarOf(readFileSync(join(root, CONTENTS), 'utf8'), linksOf(CONTENTS).page),
+    redirects: redirectsByFile(moved, base),
     assets: { ...writeTheme(output), index: output.asset('search.json', JSON.stringify(index)) },
   };
   for (const page of pages) output.write(page.file, layOut(page, site));
+  for (const [file, redirects] of site.redirects)
+    if (!pages.some((page) => page.file === file)) output.write(file, redirectPage(file, redirects, site.assets.redirect));
 }
 
 /** @param {string} path Of a Markdown file, below the top of the repository. */
@@ -66,6 +75,7 @@ function writeTheme(output) {
   return {
     style: output.asset('manual.css', own('manual.css').replace('inter.woff2', font)),
     scripts: ['page.js', 'search.js'].map((name) => output.asset(name, own(name))),
+    redirect: output.asset('redirect.js', own('redirect.js')),
     icon: output.asset('icon.svg', own('icon.svg')),
   };
 }

@@ -1,19 +1,35 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { runInNewContext } from 'node:vm';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { writeManual } from './manual.mjs';
 
+const ROOT = join(import.meta.dirname, '../..');
 const work = mkdtempSync(join(tmpdir(), 'incus-ts-manual-'));
 afterAll(() => rmSync(work, { recursive: true }));
 
 const all = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, found]) => found ?? '');
 
+/** Where a browser ends up: runs the redirect script of the page at `address`, if it has one. */
+function follow(out: string, base: string, address: string): string {
+  const read = (url: string): string => readFileSync(join(out, url.slice(base.length)), 'utf8');
+  const [page = '', hash = ''] = address.split(/(?=#)/);
+  const [, script, data = ''] = /<script src="([^"]*)" data-redirects="([^"]*)"/.exec(read(page)) ?? [];
+  if (script === undefined) return address;
+  let reached = address;
+  runInNewContext(read(script), {
+    document: { currentScript: { dataset: { redirects: data.replaceAll('&#34;', '"') } } },
+    location: { hash, replace: (url: string) => (reached = url) },
+  });
+  return reached;
+}
+
 describe('a small manual', () => {
   const SOURCES = {
-    'README.md':
-      '# Home\n\n![A "view"](docs/view.png)\n\n| For users | |\n|---|---|\n| [first steps](docs/a.md), [etcd](docs/etcd.md) | |\n',
+    'README.md': '# Home\n\n![A "view"](docs/view.png)\n',
+    'docs/contents.md': '# All pages\n\n## Start\n\n- [First steps](a.md): see [why](decisions/)\n- [etcd](etcd.md)\n',
     'docs/a.md': [
       '# First steps',
       '## `incus ls`, & more',
@@ -35,7 +51,7 @@ describe('a small manual', () => {
       mkdirSync(dirname(join(work, name)), { recursive: true });
       writeFileSync(join(work, name), text);
     }
-    writeManual({ root: work, out, base: '/m/' });
+    writeManual({ root: work, out, base: '/m/' }, { old: 'a#keys', 'old#settings': 'a#keys-1', 'a#log': 'etcd' });
   });
 
   test('headings get the anchors of GitHub, and keys their own', () => {
@@ -54,8 +70,19 @@ describe('a small manual', () => {
     expect(all(read('a.html'), /<span class="comment">(.*?)</g)).toEqual(['# why']);
   });
 
-  test("the side bar has the README's table, and marks the page", () => {
+  test('the side bar has the list of all pages, and marks the page', () => {
     expect(read('a.html')).toContain('<a href="/m/a.html" aria-current="page">First steps</a></li><li><a href="/m/etcd.html">etcd</a>');
+  });
+
+  test.each([
+    ['old.html', 'a.html#keys'],
+    ['old.html#first-steps', 'a.html#first-steps'],
+    ['old.html#settings', 'a.html#keys-1'],
+    ['old.html#settings:limits.cpu', 'a.html#keys-1:limits.cpu'],
+    ['a.html#log', 'etcd.html'],
+    ['a.html#keys', 'a.html#keys'],
+  ])('the address %s leads to %s', (from, to) => {
+    expect(follow(out, '/m/', `/m/${from}`)).toBe(`/m/${to}`);
   });
 
   test('images are copied', () => {
@@ -74,19 +101,55 @@ describe('a small manual', () => {
   });
 });
 
-test('in the real manual, every link and anchor exists, and no page has an inline script or loads from a different host', () => {
+describe('the real manual', () => {
   const out = join(work, 'site');
-  writeManual({ root: join(import.meta.dirname, '../..'), out, base: '/' });
-  const names = readdirSync(out, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
-  const pages = new Map(names.map((name) => [`/${name}`, readFileSync(join(out, name), 'utf8')]));
-  expect(pages.get('/index.html')).toMatch(/<nav class="pages".*For users.*installing\.html.*For developers/);
-  const ids = new Map(Array.from(pages, ([name, html]) => [name, new Set(all(html, / id="([^"]*)"/g))]));
-  const problems = [...pages].flatMap(([name, html]) => {
-    const dead = [...new Set(all(html, /(?:<a [^>]*href| src|<link [^>]*href)="(?!https:)([^"]*)"/g))].filter((link) => {
-      const [file = '', anchor] = link.split('#');
-      return anchor === undefined ? !existsSync(join(out, file)) : ids.get(file || name)?.has(anchor) !== true;
-    });
-    return [...dead, ...all(html, /(<script(?![^>]* src="\/)|<[^>]* (?:on\w+=|src="[^/]))/g)].map((problem) => `${name}: ${problem}`);
+  const pages = new Map<string, string>();
+  /** Of the pages that have content, unlike those that only redirect. */
+  const anchors = new Map<string, ReadonlySet<string>>();
+  const filesBelow = (directory: string, ending: string): string[] =>
+    readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith(ending));
+  const hasContent = (address: string): boolean => {
+    const [page = '', anchor = '_content'] = address.split('#');
+    return anchors.get(page)?.has(anchor) === true;
+  };
+
+  beforeAll(() => {
+    writeManual({ root: ROOT, out, base: '/' });
+    for (const name of filesBelow(out, '.html')) pages.set(`/${name}`, readFileSync(join(out, name), 'utf8'));
+    for (const [name, html] of pages) if (html.includes('<main')) anchors.set(name, new Set(all(html, / id="([^"]*)"/g)));
   });
-  expect(problems).toEqual([]);
+
+  test('every link and anchor exists, and no page has an inline script or loads from a different host', () => {
+    const problems = [...pages].flatMap(([name, html]) => {
+      const dead = [...new Set(all(html, /(?:<a [^>]*href| src|<link [^>]*href)="(?!https:)([^"]*)"/g))].filter((link) =>
+        link.includes('#') ? !hasContent(link.replace(/^#/, `${name}#`)) : !existsSync(join(out, link)),
+      );
+      return [...dead, ...all(html, /(<script(?![^>]* src="\/)|<[^>]* (?:on\w+=|src="[^/]))/g)].map((problem) => `${name}: ${problem}`);
+    });
+    expect(problems).toEqual([]);
+  });
+
+  test('every page is in the side bar once: add a line to docs/contents.md', () => {
+    const [sidebar = ''] = all(pages.get('/index.html') ?? '', /<nav class="pages"(.*?)<\/nav>/g);
+    const wanted = [...anchors.keys()].filter((name) => !/^\/(index\.|contents\.|decisions\/\d)/.test(name));
+    expect(all(sidebar, /href="([^"]*)"/g).toSorted()).toEqual(wanted.toSorted());
+  });
+
+  test('every released address leads to a page and its section: add a line to tools/docs/moved.mjs', () => {
+    const addresses = all(readFileSync(join(import.meta.dirname, 'released-addresses.txt'), 'utf8'), /^(\w.*)$/gm).flatMap((line) => {
+      const [page, ...sections] = line.split(' ');
+      return [`/${page}.html`, ...sections.map((section) => `/${page}.html#${section}`)];
+    });
+    expect(addresses).toContain('/health.html#checks');
+    expect(addresses.filter((address) => !hasContent(follow(out, '/', address)))).toEqual([]);
+  });
+
+  test('the web console links to pages and sections that exist', () => {
+    const directory = join(ROOT, 'apps/console/src');
+    const links = filesBelow(directory, '.tsx')
+      .flatMap((name) => all(readFileSync(join(directory, name), 'utf8'), /(?:manual=|manual: |ManualLink page=)(\{.*?\}|\S+)/g))
+      .flatMap((value) => all(value, /(?<!=== )['"]([\w/#-]+)['"]/g));
+    expect(links).toContain('networks/ovn');
+    expect(links.filter((link) => !hasContent(`/${link.replace(/(#|$)/, '.html$1')}`))).toEqual([]);
+  });
 });

@@ -4,29 +4,19 @@
  */
 
 /**
- * The README's tables that begin with "For …" list the pages. Each table is a group.
- * @param {string} readme
+ * Each section of `docs/contents.md` is a group, and the link that begins an item of its list is an entry.
+ * @param {string} contents
  * @param {(href: string) => string | undefined} urlOf
- * @param {ReadonlyMap<string, string>} titles Of the pages, by URL.
  * @returns {Group[]}
  */
-export function sidebarOf(readme, urlOf, titles) {
-  /** @param {string} table */
-  const entriesOf = (table) =>
-    Array.from(table.matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)).flatMap(([, text = '', href = '']) => {
-      const url = urlOf(href) ?? '';
-      const title = titles.get(url);
-      return title === undefined ? [] : [{ text: capitalized(text, title), url }];
-    });
-  return Array.from(readme.matchAll(/^\| (For [^|]+) \|.*\n((?:\|.*\n)+)/gm), ([, title = '', table = '']) => ({
-    title,
-    entries: entriesOf(table),
+export function sidebarOf(contents, urlOf) {
+  const [, ...sections] = contents.split(/^## /m);
+  return sections.map((section) => ({
+    title: section.slice(0, section.indexOf('\n')),
+    entries: Array.from(section.matchAll(/^- \[([^\]]+)\]\(([^)]+)\)/gm), ([, text = '', href = '']) => {
+      const url = urlOf(href);
+      if (url === undefined) throw new Error(`docs/contents.md lists "${href}", which is not a page of the manual`);
+      return { text, url };
+    }),
   }));
 }
-
-/**
- * A name such as "etcd" stays as the page's title has it.
- * @param {string} text
- * @param {string} title
- */
-const capitalized = (text, title) => (!text.includes(' ') && title.includes(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));

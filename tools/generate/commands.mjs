@@ -1,4 +1,4 @@
-/** Writes docs/commands.md from the help texts of `incus`, `incusd` and `lxd-to-incus`. */
+/** Writes docs/reference/commands.md from the help texts of `incus`, `incusd` and `lxd-to-incus`. */
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -57,14 +57,14 @@ ${block(USAGE)}
 
 ### incusd cluster
 
-[Cluster recovery](cluster-recovery.md) has the runbooks.
+[Cluster recovery](../protection/cluster-recovery.md) has the runbooks.
 
 ${block(CLUSTER_USAGE)}
 
 ## lxd-to-incus
 
-[Moving from LXD or Incus](moving-from-lxd-and-incus.md) has the steps.
+[Moving from LXD or Incus](../start/moving-from-lxd-and-incus.md) has the steps.
 
 ${block(TAKEOVER_USAGE)}
 `;
-writeFileSync(join(import.meta.dirname, '../../docs/commands.md'), text);
+writeFileSync(join(import.meta.dirname, '../../docs/reference/commands.md'), text);

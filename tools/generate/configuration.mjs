@@ -1,4 +1,4 @@
-/** Writes docs/configuration.md from what `GET /1.0/metadata/configuration` answers: the validation tables and their descriptions. */
+/** Writes docs/reference/configuration.md from what `GET /1.0/metadata/configuration` answers: the validation tables and their descriptions. */
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -55,11 +55,11 @@ const SECTIONS = [
   [
     'Buckets',
     'storage_bucket_dir',
-    'The same for all storage drivers. On local pools, a [bucket](buckets.md) also takes the `block.*`, `btrfs.*`, `lvm.*` and `zfs.*` keys of a custom volume.',
+    'The same for all storage drivers. On local pools, a [bucket](../storage/buckets.md) also takes the `block.*`, `btrfs.*`, `lvm.*` and `zfs.*` keys of a custom volume.',
   ],
   ['Projects', 'project', 'Restrictions apply while `restricted` is `true`.'],
   ['Cluster members', 'cluster', ''],
-  ['Cluster groups', 'cluster_group', 'See [CPU models](vm-cpus.md#cpu-models).'],
+  ['Cluster groups', 'cluster_group', 'See [CPU models](../instances/vm-cpus.md#cpu-models).'],
   [
     'Server',
     'server',
@@ -115,4 +115,4 @@ All keys that have an effect. Other keys are refused, or belong to [features tha
 
 ${SECTIONS.map(section).join('\n\n')}
 `;
-writeFileSync(join(root, 'docs/configuration.md'), text);
+writeFileSync(join(root, 'docs/reference/configuration.md'), text);

@@ -1,4 +1,4 @@
-/** Writes docs/conformance.md from the differences that the conformance run knows (`test/conformance/known/`). */
+/** Writes docs/reference/conformance.md from the differences that the conformance run knows (`test/conformance/known/`). */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -63,4 +63,4 @@ ${KNOWN_DIFFERENCES.length} entries under ${byReason(KNOWN_DIFFERENCES).length} 
 
 ${byReason(KNOWN_DIFFERENCES).map(section).join('\n\n')}
 `;
-writeFileSync(join(root, 'docs/conformance.md'), text);
+writeFileSync(join(root, 'docs/reference/conformance.md'), text);

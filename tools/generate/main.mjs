@@ -7,11 +7,11 @@ const root = join(import.meta.dirname, '../..');
 const check = process.argv.includes('--check');
 const GENERATORS = [
   { script: 'tools/generate/contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
-  { script: 'tools/generate/compatibility.mjs', outputs: ['docs/compatibility.md'] },
-  { script: 'tools/generate/commands.mjs', outputs: ['docs/commands.md'] },
-  { script: 'tools/generate/configuration.mjs', outputs: ['docs/configuration.md'] },
-  { script: 'tools/generate/conformance.mjs', outputs: ['docs/conformance.md'] },
-  { script: 'tools/generate/performance.mjs', outputs: ['docs/performance.md'] },
+  { script: 'tools/generate/compatibility.mjs', outputs: ['docs/reference/compatibility.md'] },
+  { script: 'tools/generate/commands.mjs', outputs: ['docs/reference/commands.md'] },
+  { script: 'tools/generate/configuration.mjs', outputs: ['docs/reference/configuration.md'] },
+  { script: 'tools/generate/conformance.mjs', outputs: ['docs/reference/conformance.md'] },
+  { script: 'tools/generate/performance.mjs', outputs: ['docs/reference/performance.md'] },
 ];
 
 let stale = 0;

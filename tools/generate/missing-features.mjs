@@ -19,7 +19,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Instances',
-    feature: 'Single files from the [backup](backups.md) of a VM',
+    feature: 'Single files from the [backup](../protection/backups.md) of a VM',
     instead: 'Restore the VM under another name, or pull `/root.img`',
     messages: ['single files from the backup of a disk'],
   },
@@ -61,14 +61,14 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: '`block.type=qcow2` and the pool key `size` on [`lvmcluster`](shared-lvm.md)',
+    feature: '`block.type=qcow2` and the pool key `size` on [`lvmcluster`](../storage/shared-lvm.md)',
     instead: 'Raw disks have snapshots too. Grow the volume group with `pvresize` or `vgextend`',
     messages: ['qcow2 disks in lvmcluster pools', 'changing the size of an lvmcluster pool'],
   },
   {
     area: 'Storage',
     feature:
-      '`storage.images_volume` and `storage.backups_volume` on [CephFS](cephfs.md), and in a cluster on `ceph` or `lvmcluster`; changing the files of CephFS snapshots',
+      '`storage.images_volume` and `storage.backups_volume` on [CephFS](../storage/cephfs.md), and in a cluster on `ceph` or `lvmcluster`; changing the files of CephFS snapshots',
     instead: 'Use a volume in a different pool',
     messages: ["the server's images and backups", 'changing the files of a CephFS snapshot'],
   },
@@ -80,7 +80,7 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Storage',
-    feature: 'Writable [NBD](nbd.md) for custom volumes in shared pools',
+    feature: 'Writable [NBD](../protection/nbd.md) for custom volumes in shared pools',
     instead: 'Write to a volume in a local pool, and move that',
     messages: ['writable NBD'],
   },

@@ -1,4 +1,4 @@
-/** Writes docs/performance.md from what the benchmarks measured last (`test/bench/results/`), with the notes beside each result. */
+/** Writes docs/reference/performance.md from what the benchmarks measured last (`test/bench/results/`), with the notes beside each result. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -50,7 +50,7 @@ conditions, so compare figures only within a section.
 ${SECTIONS.flatMap((name) => [`${name}.md`, `${name}-notes.md`])
   .map((name) => join(results, name))
   .filter((path) => existsSync(path))
-  .map((path) => readFileSync(path, 'utf8').trim().replaceAll('](../../../docs/', ']('))
+  .map((path) => readFileSync(path, 'utf8').trim().replaceAll('](../../../docs/reference/', '](').replaceAll('](../../../docs/', '](../'))
   .join('\n\n')}
 `;
-writeFileSync(join(root, 'docs/performance.md'), text);
+writeFileSync(join(root, 'docs/reference/performance.md'), text);

@@ -98,7 +98,7 @@ export class FoundationModule {
   }
 }
 
-/** Every feature that has routes. `docs/compatibility.md` is generated from their controllers. */
+/** Every feature that has routes. `docs/reference/compatibility.md` is generated from their controllers. */
 export const FEATURES = [
   OperationsModule,
   ServerModule,

@@ -66,7 +66,7 @@ test('its types are complete; examples and the snippets of its manual keep to th
   expect(examples).toContain('follow-events.mjs');
   for (const name of examples) writeFileSync(join(project, name), readFileSync(exampleOf(name)));
   writeFileSync(join(project, 'said-before.d.ts'), SAID_BEFORE);
-  const snippets = ['libs/client/README.md', 'docs/client-library.md'].flatMap((manual) =>
+  const snippets = ['libs/client/README.md', 'docs/reference/client-library.md'].flatMap((manual) =>
     snippetsOf(manual).map(({ line, code }) => {
       const name = `${basename(manual, '.md')}-line-${line}.mts`;
       writeFileSync(join(project, name), code);

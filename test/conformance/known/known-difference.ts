@@ -1,6 +1,6 @@
 /**
  * Where we differ from Incus 6.0.4, and why. It may only shrink: an entry that no longer matches anything fails the run.
- * `docs/conformance.md` is generated from all of them.
+ * `docs/reference/conformance.md` is generated from all of them.
  */
 export interface KnownDifference {
   /** `topic: title`, `*` for any text. */

@@ -4,7 +4,7 @@ const received = (host: string): string => `eventually 'has ${host} <$LAB/reques
 
 /** Pages about clients, logins and the services around a server. */
 export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
-  'docs/identity.md': {
+  'docs/access/identity.md': {
     setup: 'minimal_server; machine laptop',
     steps: [
       { at: 'incus remote add company', on: ['laptop'], words: { SERVER: 'echo one' }, input: 'echo y' },
@@ -21,7 +21,7 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       {
         at: 'incus config set authorization.scriptlet',
         before: `incus config set authorization.openfga.api.url= authorization.openfga.api.token= authorization.openfga.store.id=
-          sed -n '/^def authorize/,/^\`\`\`/p' $REPOSITORY/docs/identity.md | head -n -1 >rules.star`,
+          sed -n '/^def authorize/,/^\`\`\`/p' $REPOSITORY/docs/access/identity.md | head -n -1 >rules.star`,
       },
       { at: 'incus auth whoami', on: ['laptop'], after: 'has alice@example.org <$OUTPUT' },
       { at: 'incus auth group create deployers', on: ['one'] },
@@ -34,7 +34,7 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus config set audit.webhook', after: received('siem.example.org') },
     ],
   },
-  'docs/browser-login.md': {
+  'docs/access/browser-login.md': {
     setup: 'minimal_server',
     steps: [
       {
@@ -45,13 +45,13 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus auth login list', after: 'has user/bob <$OUTPUT' },
     ],
   },
-  'docs/security.md': {
+  'docs/access/security.md': {
     setup: 'minimal_server; incus config set core.https_address=10.0.0.1:8443; certificate laptop',
     steps: [
       { at: 'incus config trust remove', words: { FINGERPRINT: 'openssl x509 -in laptop.crt -outform der | sha256sum | cut -c 1-12' } },
     ],
   },
-  'docs/web-interface.md': {
+  'docs/start/web-interface.md': {
     setup: 'systemctl start incusd; mount -t tmpfs tmpfs /opt; mkdir -p /opt/incus/ui; echo interface >/opt/incus/ui/index.html',
     steps: [
       // OpenSSL asks twice for a password.
@@ -63,7 +63,7 @@ export const ACCESS_PLANS: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'docs/monitoring.md': {
+  'docs/clusters/monitoring.md': {
     setup: 'minimal_server; incus launch debian web; incus config set core.https_address=10.0.0.1:8443; mkdir tls',
     steps: [
       { at: 'curl', after: 'has 10.0.0.1:8443 <$OUTPUT' },

@@ -7,7 +7,7 @@ const THREE_VOTERS = `eventually 'incus cluster list -f csv | grep -cE "database
 const ALL_RUN = `eventually 'incus list -f csv -c s | grep -c RUNNING | has 3'`;
 
 export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
-  'docs/clusters.md': {
+  'docs/clusters/clusters.md': {
     setup: 'minimal_server; disk sdb; machine two; on two "disk sdc; systemctl start incusd"',
     steps: [
       { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
@@ -18,11 +18,11 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus cluster restore', input: YES, after: 'incus list web -f csv -c sL | has RUNNING,two' },
     ],
   },
-  'docs/placement.md': {
+  'docs/clusters/placement.md': {
     setup: 'minimal_server; form_cluster two',
     steps: [{ at: 'incus launch images:debian/12 web2', after: 'incus list web -f csv -c L | sort -u | wc -l | has 2' }],
   },
-  'docs/witness.md': {
+  'docs/clusters/witness.md': {
     setup: 'minimal_server; form_cluster two; machine three; on three "systemctl start incusd"',
     steps: [
       {
@@ -33,7 +33,7 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'docs/high-availability.md': {
+  'docs/protection/high-availability.md': {
     setup: 'systemctl start incusd; machine two three; for name in two three; do on $name "systemctl start incusd"; done',
     steps: [
       { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
@@ -50,12 +50,12 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
     ],
   },
   // The disk is not full here: test/system/full-disk-runbook.test.ts fills one.
-  'docs/full-disk.md': {
+  'docs/storage/full-disk.md': {
     setup: `minimal_server; form_cluster m3; incus launch debian web --target m3; incus create debian scratch --target m3
       incus snapshot create web monday; echo huge | incus file push --create-dirs - web/var/log/huge.log`,
     steps: [{ at: 'incus cluster evacuate', after: 'incus list -f csv -c nL | has ^web,one$' }],
   },
-  'docs/all-servers-lost.md': {
+  'docs/protection/all-servers-lost.md': {
     setup: `minimal_server; form_cluster two three; machine first second laptop; on first 'disk sdb'; disk sdb
       for name in two three; do incus storage create fast btrfs size=1GiB --target $name; done
       incus storage create fast btrfs source=/dev/sdb --target one; incus storage create fast btrfs
@@ -78,7 +78,7 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'docs/cluster-recovery.md': {
+  'docs/protection/cluster-recovery.md': {
     setup: `minimal_server; form_cluster two three; ${THREE_VOTERS}; machine single spare laptop
       for name in one two three; do incus launch debian on-$name --target $name; done
       on laptop "incus remote add home $(serve_client laptop)"`,

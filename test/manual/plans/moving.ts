@@ -3,7 +3,7 @@ import type { Plan } from '../plan.js';
 const YES = 'echo yes';
 
 export const MOVING_PLANS: Readonly<Record<string, Plan>> = {
-  'docs/moving-from-lxd-and-incus.md': {
+  'docs/start/moving-from-lxd-and-incus.md': {
     setup: `stock_lxd; machine old new laptop lxd; on new minimal_server`,
     steps: [
       { at: 'lxd-to-incus   ', input: YES, after: 'incus list web -f csv -c s | has RUNNING' },

@@ -1,7 +1,7 @@
 import type { Plan } from '../plan.js';
 
 export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
-  'docs/networks.md': {
+  'docs/networks/networks.md': {
     setup: 'systemctl start incusd; form_cluster two; machine single; on single "minimal_server; ip address add 192.0.2.1/24 dev eth0"',
     steps: [
       { at: 'incus network create lan', on: ['single'] },
@@ -16,7 +16,7 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ },
     ],
   },
-  'docs/ovn.md': {
+  'docs/networks/ovn.md': {
     setup:
       'minimal_server; form_cluster two three; ovn_central; for name in one two three; do on $name ovn_host; done; incus cluster role add one ovn-chassis',
     steps: [

@@ -12,37 +12,37 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'sudo lxd-to-incus', input: 'echo yes', after: 'incus list web -f csv -c s | has RUNNING' },
     ],
   },
-  'docs/first-server.md': {
+  'docs/start/first-server.md': {
     setup: 'systemctl start incusd; machine two',
     steps: [
       { at: 'incus admin init --preseed', on: ['two'], before: 'disk sdb; systemctl start incusd' },
       { at: 'incus exec web', after: 'has ^web$ <$OUTPUT; incus storage show default | has "driver: btrfs"' },
     ],
   },
-  'docs/apply.md': {
+  'docs/instances/apply.md': {
     setup: 'minimal_server',
     steps: [
       { at: 'incus apply -f shop.yaml', after: 'incus list shop -f csv -c s | has RUNNING' },
       { at: 'incus apply -f shop.yaml --prune', after: 'has "Deleted instance shop" <$OUTPUT' },
     ],
   },
-  'docs/instance-settings.md': {
+  'docs/instances/instance-settings.md': {
     setup: 'minimal_server; echo secret >password.txt; head -c 32 /dev/urandom >key.der',
     steps: [{ at: 'incus launch', after: 'incus config get c1 limits.memory | has 4096MiB' }],
   },
-  'docs/cloud-init.md': {
+  'docs/instances/cloud-init.md': {
     setup: 'minimal_server',
     steps: [{ at: 'incus launch', after: 'incus config get web cloud-init.user-data | has nginx' }],
   },
-  'docs/docker-in-containers.md': { setup: 'minimal_server' },
-  'docs/guest-api.md': {
+  'docs/instances/docker-in-containers.md': { setup: 'minimal_server' },
+  'docs/reference/guest-api.md': {
     setup: 'minimal_server',
     steps: [
       { at: 'incus exec', after: 'has frontend <$OUTPUT' },
       { at: 'incus list', after: 'has web,READY <$OUTPUT' },
     ],
   },
-  'docs/images-and-remotes.md': {
+  'docs/instances/images-and-remotes.md': {
     setup: `systemctl start incusd; incus admin init --minimal; machine laptop
       cp $IMAGES/{image.tar.xz,rootfs.squashfs} .; tar -C $IMAGES/tree -cJf metadata.tar.xz templates metadata.yaml`,
     steps: [
@@ -51,9 +51,9 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus exec office:web', after: 'has ^web$ <$OUTPUT' },
     ],
   },
-  'docs/projects-and-profiles.md': { setup: 'minimal_server' },
-  'docs/snapshots-and-backups.md': { setup: `${WITH_WEB}; incus storage volume create default data` },
-  'docs/backups.md': {
+  'docs/instances/projects-and-profiles.md': { setup: 'minimal_server' },
+  'docs/protection/snapshots-and-backups.md': { setup: `${WITH_WEB}; incus storage volume create default data` },
+  'docs/protection/backups.md': {
     setup: 'minimal_server',
     steps: [
       { at: 'incus backup verify', after: 'has "restore default/web" <"$OUTPUT"' },
@@ -61,21 +61,21 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus backup file pull', after: 'has root <passwd' },
     ],
   },
-  'docs/storage.md': {
+  'docs/storage/storage.md': {
     setup: 'minimal_server; disk sdb; echo hello >notes.txt',
     steps: [
       { at: 'incus storage volume file push', after: 'incus exec web -- cat /srv/data/notes.txt | has hello' },
       { at: 'incus config device add db', before: 'incus launch debian db' },
     ],
   },
-  'docs/buckets.md': {
+  'docs/storage/buckets.md': {
     setup: 'minimal_server',
     steps: [{ at: 'incus storage bucket import', after: 'incus storage bucket key list default photos-again | has gallery' }],
   },
-  'docs/health.md': { setup: 'minimal_server' },
-  'docs/health-checks.md': { setup: 'minimal_server' },
-  'docs/doctor.md': { setup: 'minimal_server' },
-  'docs/troubleshooting.md': {
+  'docs/clusters/health.md': { setup: 'minimal_server' },
+  'docs/instances/health-checks.md': { setup: 'minimal_server' },
+  'docs/start/doctor.md': { setup: 'minimal_server' },
+  'docs/start/troubleshooting.md': {
     setup: WITH_WEB,
     steps: [
       {
@@ -87,10 +87,10 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus monitor', background: 'endless' },
     ],
   },
-  'docs/client-library.md': {
+  'docs/reference/client-library.md': {
     setup: `${WITH_WEB}; incus image import $IMAGES/image.tar.xz --alias tiny; incus config set core.https_address=10.0.0.1:8443
       mkdir /srv/docs; echo '{"scripts": {"package": "node $REPOSITORY/tools/package/main.mjs"}}' >package.json
-      awk '/^\`\`\`$/ { file = "" } file { print >file } /^\`\`\`js$/ { file = ++n == 1 ? "trust.mjs" : "list.mjs" }' $REPOSITORY/docs/client-library.md`,
+      awk '/^\`\`\`$/ { file = "" } file { print >file } /^\`\`\`js$/ { file = ++n == 1 ? "trust.mjs" : "list.mjs" }' $REPOSITORY/docs/reference/client-library.md`,
     steps: [{ at: 'node list.mjs', after: 'has "^0 Linux" <$OUTPUT' }],
   },
 };

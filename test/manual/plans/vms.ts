@@ -5,7 +5,7 @@ const WITH_V1 = `minimal_server; allow_vms; incus launch images:debian/12 v1 --v
 const NBD_LISTENS = "eventually 'test -S v1.sock'";
 
 export const VM_PLANS: Readonly<Record<string, Plan>> = {
-  'docs/virtual-machines.md': {
+  'docs/instances/virtual-machines.md': {
     setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
       incus network create other; mkdir /srv/source; for iso in debian Win11 virtio-win; do genisoimage -quiet -o $iso.iso /srv/source; done
       machine other; on other 'minimal_server; allow_vms'; incus remote add other $(on other 'serve_client one')`,
@@ -29,7 +29,7 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       },
     ],
   },
-  'docs/live-migration.md': {
+  'docs/instances/live-migration.md': {
     setup: `minimal_server; allow_vms; form_cluster two; incus cluster set two scheduler.instance=manual
       machine other; on other 'minimal_server; allow_vms'; incus remote add other $(on other 'serve_client one')
       incus launch images:debian/12 web --vm -d root,size=200MiB; ${booted('web')}`,
@@ -38,11 +38,11 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus move web other:', after: `incus list other:web -f csv -c s | has RUNNING; ${booted('other:web')}` },
     ],
   },
-  'docs/vm-cpus.md': {
+  'docs/instances/vm-cpus.md': {
     setup: 'minimal_server; allow_vms; form_cluster two; incus create web --empty --vm -d root,size=16MiB',
     steps: [{ at: 'incus cluster group get', after: 'has sse2 <$OUTPUT' }],
   },
-  'docs/import-vms.md': {
+  'docs/instances/import-vms.md': {
     // The test disk boots by UEFI, but has no partition table that would tell so.
     setup: `minimal_server; allow_vms; incus profile set default security.csm=false
       mkdir exported; incus image export images:debian/12 exported --vm
@@ -50,7 +50,7 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       qemu-img create -q -f vmdk data.vmdk 8M; mkdir -p ~/.ssh; echo ssh-ed25519 AAAA >~/.ssh/id_ed25519.pub`,
     steps: [{ at: 'incus stop web', before: booted('web') }],
   },
-  'docs/nbd.md': {
+  'docs/protection/nbd.md': {
     setup: WITH_V1,
     steps: [
       { at: 'incus storage volume nbd', background: 'ends', after: NBD_LISTENS },
@@ -58,7 +58,7 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'qemu-img convert -n', after: `eventually 'incus start v1'; ${booted('v1')}` },
     ],
   },
-  'docs/uefi-variables.md': {
+  'docs/instances/uefi-variables.md': {
     setup: `${WITH_V1}; incus stop v1`,
     steps: [
       { at: 'incus low-level nvram edit', input: 'incus low-level nvram get v1 Boot0001 --format=yaml' },

@@ -139,7 +139,7 @@ export class MachineDisk {
     this.entries.push({ kind: 'removed', folder: dirname(path), path, from: path, buried: this.bury(path) });
   }
 
-  /** Flips a bit of something that was safely written. The last segment stays: see `docs/correctness.md`. @returns False: nothing was. */
+  /** Flips a bit of something that was safely written. The last segment stays: see `docs/internals/correctness.md`. @returns False: nothing was. */
   rot(): boolean {
     const files = ['log', 'snapshots'].flatMap((name) => {
       const folder = join(this.folder, 'raft', name);

@@ -41,9 +41,7 @@ function scoreOf({ lower: { heading, title, text }, url }, words) {
   // The heading of a table row ends with its section.
   const name = heading.replace(/ \(.*\)$/, '');
   const bonus = (name.includes(phrase) ? (10 * phrase.length) / name.length : 0) + (text.includes(phrase) ? 2 : 0);
-  return (
-    scores.reduce((sum, score) => sum + score, bonus) / (/\/(decisions|checklists)\/|\/(architecture|performance)\./.test(url) ? 4 : 1)
-  );
+  return scores.reduce((sum, score) => sum + score, bonus) / (/\/(decisions|internals)\/|\/(architecture|performance)\./.test(url) ? 4 : 1);
 }
 
 /** @param {string} tag @param {string} text @param {readonly string[]} words These are marked. */

@@ -40,7 +40,7 @@ export function readMembers(document: string, before: readonly RaftNode[]): Raft
     if (member === undefined || member.id !== old.id) throw invalid('Changing cluster member ID is not supported');
     if (old.name !== '' && member.name !== '' && member.name !== old.name) throw invalid('Changing cluster member name is not supported');
     if (!RAFT_ROLES.some((role) => role === member.role)) throw invalid(`unknown raft role: "${member.role}"`);
-    // Each member would write another history into its log: see docs/cluster-recovery.md for what to do instead.
+    // Each member would write another history into its log: see docs/protection/cluster-recovery.md for what to do instead.
     if (member.role !== old.role)
       throw invalid(
         'Roles cannot be changed offline. To change the number of voters, start the cluster and set cluster.max_voters. If the majority is lost, use "incusd cluster recover-from-quorum-loss"',

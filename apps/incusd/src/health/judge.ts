@@ -10,7 +10,7 @@ import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 
-/** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/health.md`. */
+/** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
   quorum,
   member: members,

@@ -1,4 +1,4 @@
-/** Contract routes that are connection upgrades, which the router does not know: for `docs/compatibility.md`. */
+/** Contract routes that are connection upgrades, which the router does not know: for `docs/reference/compatibility.md`. */
 export const SERVED_UPGRADES: readonly string[] = [
   'GET /1.0/events',
   'GET /1.0/operations/{id}/websocket',

@@ -9,7 +9,7 @@ const INSTANCE_TYPES = [
   ['virtual-machine', 'VM'],
 ] as const;
 
-/** The keys, values and devices of Incus that answer 501, read from the tables that refuse them. For `docs/compatibility.md`. */
+/** The keys, values and devices of Incus that answer 501, read from the tables that refuse them. For `docs/reference/compatibility.md`. */
 export function missingSettings(): Readonly<Record<string, readonly string[]>> {
   const instanceKeys = Object.keys(INSTANCE_CONFIG_KEYS);
   return {

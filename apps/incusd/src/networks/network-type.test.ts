@@ -13,7 +13,7 @@ import { registerNetworkType } from '@incus/drivers/network/registry.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import { configurationMetadata } from '../metadata/config-metadata.js';
 
-// Follows docs/checklists/network-type.md: a driver, a description of the type, and one call of the registry.
+// Follows docs/internals/checklists/network-type.md: a driver, a description of the type, and one call of the registry.
 
 type Config = NetworkSpec['config'];
 

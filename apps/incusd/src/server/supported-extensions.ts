@@ -4,7 +4,7 @@ import type { VersionGate } from '../member/version-gate.js';
 /**
  * The extensions of 6.0 that work here. Add a name together with its feature, because clients act on it. Leave out an extension whose
  * key is accepted but has no effect. Members compare the length of `API_EXTENSIONS`, not this list, so a change here blocks no join.
- * `docs/compatibility.md` is generated from this list too.
+ * `docs/reference/compatibility.md` is generated from this list too.
  */
 const SUPPORTED: ReadonlySet<string> = new Set([
   'usb_devices',

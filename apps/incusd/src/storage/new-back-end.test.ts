@@ -18,7 +18,7 @@ import { storageProbes } from '../server/doctor/storage-probes.js';
 import { InstanceVolumesService } from './instance-volumes.service.js';
 import { type StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
-/** Follows `docs/checklists/storage-backend.md` with a small back end, which takes a lock for each active volume. */
+/** Follows `docs/internals/checklists/storage-backend.md` with a small back end, which takes a lock for each active volume. */
 
 const locks = new Set<string>();
 const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });

@@ -3,7 +3,7 @@ import { BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
 
 /**
- * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/configuration.md`.
+ * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/reference/configuration.md`.
  * Undefined: the key is accepted, but what it asks for is not built.
  */
 export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
@@ -36,11 +36,16 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   ],
   'security.guestapi': ['Whether the instance can use the guest API at `/dev/incus`.', '`true`'],
   'security.protection.delete': ['Protects the instance from being deleted.', '`false`'],
-  'security.protection.start': ['[Protects the instance from being started](instance-settings.md#start-protection).', '`false`'],
+  'security.protection.start': [
+    '[Protects the instance from being started](../instances/instance-settings.md#start-protection).',
+    '`false`',
+  ],
   ...BACKUP_TEXTS,
   ...HEALTH_CHECK_TEXTS,
-  'security.tags': ['Tags, separated by commas, that are written to [OpenFGA](identity.md#openfga) for other tools. They grant nothing.'],
-  'placement.label': ['Instances of a project with the same label are [placed](placement.md) with regard to each other.'],
+  'security.tags': [
+    'Tags, separated by commas, that are written to [OpenFGA](../access/identity.md#openfga) for other tools. They grant nothing.',
+  ],
+  'placement.label': ['Instances of a project with the same label are [placed](../clusters/placement.md) with regard to each other.'],
   'placement.policy': ['Keeps the instances of the label apart (`spread`) or in one place (`together`).', '`spread`'],
   'placement.scope': ['What counts as one place: a `member` or a `failure-domain`.', '`member`'],
   'placement.enforcement': ['Whether the rule may be broken if no member keeps it (`preferred`) or not (`required`).', '`preferred`'],
@@ -56,7 +61,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
 
   'agent.nic_config': ['Whether the agent sets the names and MTUs of NICs from the device configuration.', '`false`'],
   'initial.secureboot.pk': [
-    'Platform key of a [new NVRAM](uefi-variables.md#initial-variables): one certificate in PEM.',
+    'Platform key of a [new NVRAM](../instances/uefi-variables.md#initial-variables): one certificate in PEM.',
     "the firmware's",
   ],
   'initial.secureboot.kek': ['Key exchange keys of a new NVRAM: certificates in PEM.', "the firmware's"],
@@ -72,7 +77,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'raw.qemu.qmp.post-start': ['QMP commands to run once the guest runs, as a JSON list.'],
   'raw.qemu.qmp.pre-start': ['QMP commands to run right before the guest runs, as a JSON list.'],
   'raw.qemu.scriptlet': [
-    'A Starlark scriptlet that changes how QEMU starts: see [virtual machines](virtual-machines.md#change-how-qemu-starts).',
+    'A Starlark scriptlet that changes how QEMU starts: see [virtual machines](../instances/virtual-machines.md#change-how-qemu-starts).',
   ],
   'security.agent.metrics': ['Whether metrics come from the agent in the guest. Otherwise the host measures what it can.', '`true`'],
   'security.csm': ['Boots with legacy BIOS instead of UEFI; needs `security.secureboot=false`.', '`false`'],
@@ -104,7 +109,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'migration.incremental.memory': undefined,
   'migration.incremental.memory.iterations': undefined,
   'migration.incremental.memory.goal': undefined,
-  'nvidia.runtime': ["Mounts the host's [NVIDIA libraries and tools](instance-settings.md#nvidia-runtime) into the container.", '`false`'],
+  'nvidia.runtime': [
+    "Mounts the host's [NVIDIA libraries and tools](../instances/instance-settings.md#nvidia-runtime) into the container.",
+    '`false`',
+  ],
   'nvidia.driver.capabilities': [
     'Which libraries, separated by commas: `compute`, `compat32`, `display`, `graphics`, `utility`, `video`; or `all`.',
     '`compute,utility`',
@@ -192,7 +200,9 @@ export const INSTANCE_PATTERN_TEXTS: KeyTexts = {
   'initial.nvram.*': ['UEFI variable `GUID.NAME` of a new NVRAM, as JSON with `data` and `attributes`.'],
   'initial.nvram-binary.*': ['UEFI variable `GUID.NAME` of a new NVRAM, as `BASE64` or `ATTRIBUTES:BASE64`.'],
   'smbios11.*': ['SMBIOS type 11 (OEM) string of the VM.'],
-  'systemd.credential.*': ['A [systemd credential](instance-settings.md#systemd-credentials). A VM gets it at its next start.'],
+  'systemd.credential.*': [
+    'A [systemd credential](../instances/instance-settings.md#systemd-credentials). A VM gets it at its next start.',
+  ],
   'systemd.credential-binary.*': ['A systemd credential whose value is given in base64.'],
   'linux.sysctl.*': ['A sysctl in the container, such as `linux.sysctl.net.ipv4.ip_forward=1`.'],
   'user.*': ['Free-form user data. Lists can be filtered by it.'],

@@ -1,4 +1,4 @@
-/** `POST /1.0/x-plans/apply`: what has to be done so that objects are as files describe them. See `docs/apply.md`. */
+/** `POST /1.0/x-plans/apply`: what has to be done so that objects are as files describe them. See `docs/instances/apply.md`. */
 import type { InstanceSource } from '../instances/instance.js';
 import type { NetworkAclRule } from '../networks/network-acl.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';

@@ -1,14 +1,14 @@
 import type { ServerConfigKeyName } from './server-config-keys.js';
 
 /**
- * What each server key does, for `GET /1.0/metadata/configuration` and `docs/configuration.md`. Undefined: the key is accepted, but the
+ * What each server key does, for `GET /1.0/metadata/configuration` and `docs/reference/configuration.md`. Undefined: the key is accepted, but the
  * feature that it belongs to is not built, so it is shown to nobody.
  */
 export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | undefined>> = {
   'acme.agree_tos': 'Agrees to the terms of service of the ACME CA.',
   'acme.ca_url': 'URL of the directory of the ACME CA.',
   'acme.challenge': 'How the CA checks the domain: `HTTP-01` or `DNS-01`.',
-  'acme.domain': 'Domains, separated by commas, for which the server gets its [certificate by ACME](acme.md).',
+  'acme.domain': 'Domains, separated by commas, for which the server gets its [certificate by ACME](../access/acme.md).',
   'acme.eab.hmac': 'Key for external account binding, in Base64 for URLs.',
   'acme.eab.kid': 'Key ID for external account binding.',
   'acme.email': 'E-mail address of the account at the ACME CA.',
@@ -17,14 +17,14 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'acme.provider.environment': 'Environment of lego, such as the credentials of the DNS provider: one `NAME=VALUE` on each line.',
   'acme.provider.resolvers': 'DNS servers, separated by commas, that lego asks during `DNS-01`.',
 
-  'audit.retention': 'How long the [audit log](identity.md#audit) keeps its records, such as `90d` or `1y`.',
+  'audit.retention': 'How long the [audit log](../access/identity.md#audit) keeps its records, such as `90d` or `1y`.',
 
   'audit.webhook.secret': 'Key that signs what is sent to `audit.webhook.url`: `whsec_` and 24 to 64 random bytes in Base64.',
   'audit.webhook.url':
-    'Address to which every record of the audit log is [sent](identity.md#send-records-to-another-system), once there is a secret too.',
+    'Address to which every record of the audit log is [sent](../access/identity.md#send-records-to-another-system), once there is a secret too.',
 
   'authorization.client.default':
-    '[Authorizer](identity.md#authorization-by-class-of-client) of the clients whose class has none: `allow`, `deny`, `openfga` or `scriptlet`.',
+    '[Authorizer](../access/identity.md#authorization-by-class-of-client) of the clients whose class has none: `allow`, `deny`, `openfga` or `scriptlet`.',
   'authorization.client.oidc':
     'Authorizer of OIDC users: `allow`, `deny`, `openfga`, `scriptlet`, or the roles of their `groups`. The first group sets it to `groups`, unless it is set.',
   'authorization.client.tls': 'Authorizer of certificates that are not restricted: `allow`, `deny`, `openfga` or `scriptlet`.',
@@ -32,11 +32,12 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Authorizer of restricted certificates: their projects (`tls` or `allow`), `deny`, `openfga` or `scriptlet`.',
   'authorization.client.unix': 'Authorizer of local users other than root: `allow`, `deny` or `scriptlet`.',
   'authorization.openfga.api.token': 'Token for the OpenFGA server.',
-  'authorization.openfga.api.url': 'URL of an [OpenFGA](identity.md#openfga) server. It is used once the token and the store are set too.',
+  'authorization.openfga.api.url':
+    'URL of an [OpenFGA](../access/identity.md#openfga) server. It is used once the token and the store are set too.',
   'authorization.openfga.store.id': 'ID of the OpenFGA store that holds the permissions.',
   'authorization.openfga.tls.identifier': 'What names a certificate in OpenFGA: its `name` in the trust store, or its `fingerprint`.',
   'authorization.scriptlet':
-    'Starlark program that must allow every request of a remote client: an [authorization scriptlet](identity.md#authorization-scriptlets).',
+    'Starlark program that must allow every request of a remote client: an [authorization scriptlet](../access/identity.md#authorization-scriptlets).',
 
   'backups.compression_algorithm': 'Program that compresses backups, such as `gzip`, `zstd` or `none`; it may have arguments.',
 
@@ -68,7 +69,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.https_allowed_websocket_origin':
     'Origins whose pages may open websockets with the certificate of the browser, separated by commas; `*` allows every page.',
   'core.https_trusted_proxy': 'Addresses of proxies that send the addresses of clients in the PROXY protocol, separated by commas.',
-  'core.login_expiry': 'How long a [login by link or passkey](browser-login.md) lasts, such as `30M` or `7d`; at most one year.',
+  'core.login_expiry': 'How long a [login by link or passkey](../access/browser-login.md) lasts, such as `30M` or `7d`; at most one year.',
   'core.metrics_address': 'Address and port for metrics only.',
   'core.metrics_authentication': 'Whether metrics need a client certificate.',
   'core.proxy_http':
@@ -77,7 +78,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Proxy for outgoing HTTPS: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTPS_PROXY` applies.',
   'core.proxy_ignore_hosts': 'Hosts, domains and subnets that are reached without a proxy, separated by commas.',
   'core.remote_token_expiry': 'Lifetime of a token for a new client. Without it tokens do not expire.',
-  'core.shutdown_action': 'With `evacuate`, a cluster member is [evacuated](clusters.md#evacuate-a-member) before its host shuts down.',
+  'core.shutdown_action':
+    'With `evacuate`, a cluster member is [evacuated](../clusters/clusters.md#evacuate-a-member) before its host shuts down.',
   'core.shutdown_timeout': 'Minutes that a shutdown waits for running operations.',
   'core.storage_buckets_address': 'Address and port of the S3 server for the storage buckets of this server. The default port is 9000.',
   'core.syslog_socket': 'Opens a socket for log messages of other programs, and publishes them as events.',
@@ -90,11 +92,12 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'images.default_architecture': 'Architecture of new instances in a cluster with several architectures, if the image does not name one.',
   'images.remote_cache_expiry': 'Days after which an unused downloaded image is deleted.',
 
-  'instances.lxcfs.per_instance': 'Gives each container [its own lxcfs process](instance-settings.md#lxcfs), from its next start on.',
+  'instances.lxcfs.per_instance':
+    'Gives each container [its own lxcfs process](../instances/instance-settings.md#lxcfs), from its next start on.',
   'instances.nic.host_name': 'Host-side interface names of NICs: `random`, or `mac` for names made from the MAC address.',
   'instances.placement.scriptlet': 'Starlark scriptlet that chooses the member for a new instance.',
   'instances.tpm.platform_cert':
-    'CA certificate, in PEM, that [signs the endorsement keys](instance-settings.md#tpm-certificates) of new TPMs.',
+    'CA certificate, in PEM, that [signs the endorsement keys](../instances/instance-settings.md#tpm-certificates) of new TPMs.',
   'instances.tpm.platform_key': 'Private key of `instances.tpm.platform_cert`, in PEM.',
 
   'loki.api.ca_cert': 'CA certificate for Loki, in PEM. Default: the CAs of the system.',
@@ -130,7 +133,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'openfga.api.url': 'Former name of `authorization.openfga.api.url`, which has precedence.',
   'openfga.store.id': 'Former name of `authorization.openfga.store.id`, which has precedence.',
 
-  'operations.retention': 'How long each member keeps its [ended operations](operation-history.md), such as `12H` or `30d`.',
+  'operations.retention': 'How long each member keeps its [ended operations](../clusters/operation-history.md), such as `12H` or `30d`.',
 
   'storage.backups_volume': 'Custom volume, as `POOL/VOLUME`, in which this member keeps backups.',
   'storage.images_volume': 'Custom volume, as `POOL/VOLUME`, in which this member keeps images.',

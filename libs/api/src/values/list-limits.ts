@@ -1,5 +1,5 @@
 /**
- * How long the lists in a request may be; `docs/limits.md` states them. They are checked before a list is parsed. A value that is
+ * How long the lists in a request may be; `docs/reference/limits.md` states them. They are checked before a list is parsed. A value that is
  * stored already is not judged again while it stays as it is.
  */
 

@@ -10,13 +10,13 @@ import { LoginsCard } from './logins-card.js';
 import { PasskeysCard } from './passkeys-card.js';
 import { TokensTab } from './tokens-tab.js';
 
-const GROUPS = { id: '', title: 'Groups', manual: 'identity#roles', content: <GroupsTab /> };
+const GROUPS = { id: '', title: 'Groups', manual: 'access/identity#roles', content: <GroupsTab /> };
 const TABS = [
   GROUPS,
-  { id: 'tokens', title: 'API tokens', manual: 'identity#api-tokens', content: <TokensTab /> },
-  { id: 'certificates', title: 'Certificates', manual: 'security', content: <CertificatesTab /> },
-  { id: 'logins', title: 'Logins', manual: 'browser-login', content: <LoginsCard /> },
-  { id: 'passkeys', title: 'Passkeys', manual: 'browser-login#passkeys', content: <PasskeysCard /> },
+  { id: 'tokens', title: 'API tokens', manual: 'access/identity#api-tokens', content: <TokensTab /> },
+  { id: 'certificates', title: 'Certificates', manual: 'access/security', content: <CertificatesTab /> },
+  { id: 'logins', title: 'Logins', manual: 'access/browser-login', content: <LoginsCard /> },
+  { id: 'passkeys', title: 'Passkeys', manual: 'access/browser-login#passkeys', content: <PasskeysCard /> },
 ];
 
 export function AccessPage(): ReactNode {

@@ -26,7 +26,7 @@ export function AccountPage(): ReactNode {
     ...self.projects.map((project) => ({ role: 'everything', on: `project ${project}`, about: 'The certificate is restricted to it.' })),
   ];
   return (
-    <Page title="Your account" manual="browser-login">
+    <Page title="Your account" manual="access/browser-login">
       {self.notes?.map((note) => (
         <Notice key={note}>{note}</Notice>
       ))}

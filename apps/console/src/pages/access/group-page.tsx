@@ -24,7 +24,7 @@ export function GroupPage(): ReactNode {
       title={name}
       parent={{ title: 'Groups', to: '/access' }}
       description={query.data?.description}
-      manual="identity#roles"
+      manual="access/identity#roles"
       actions={query.data && <Actions group={query.data} />}
     >
       <Loaded query={query}>

@@ -45,7 +45,7 @@ export function OperationsPage(): ReactNode {
     <Page
       title="Operations"
       description={may('project', 'can_view_operations') ? undefined : 'Your role shows only your own operations.'}
-      manual="operation-history"
+      manual="clusters/operation-history"
       actions={
         projects.length > 1 && <Checkbox label="All projects" value={isOfAll !== ''} onChange={(isOn) => setOfAll(isOn ? 'true' : '')} />
       }

@@ -33,7 +33,11 @@ export function WarningsPage(): ReactNode {
   const acknowledge = useAction((warning: Warning) => request('PUT', urlOf(warning), { status: 'acknowledged' }));
   const mayEdit = useMay()('server', 'can_edit');
   return (
-    <Page title="Warnings" manual="troubleshooting" actions={<Segments label="Show" options={VIEWS} value={view} onChange={setView} />}>
+    <Page
+      title="Warnings"
+      manual="start/troubleshooting"
+      actions={<Segments label="Show" options={VIEWS} value={view} onChange={setView} />}
+    >
       <Problem error={acknowledge.error} />
       <Card isFlush>
         <Loaded query={warnings}>

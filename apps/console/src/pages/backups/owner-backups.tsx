@@ -55,7 +55,7 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
   const job = jobs?.find((one) => one.repository === scheduled);
   const scheduleActions = (
     <>
-      <ManualLink page="backups#schedules" />
+      <ManualLink page="protection/backups#schedules" />
       {owner.canEdit && (
         <Button icon={CalendarClock} isSmall onClick={() => openDialog(<ScheduleDialog owner={owner} repositories={repositories} />)}>
           Set schedule

@@ -39,7 +39,13 @@ function SingleServer(): ReactNode {
     </>
   );
   return (
-    <Page title={host.server_name} badges={<HostStatus host={host} />} description="A single server" manual="clusters" actions={actions}>
+    <Page
+      title={host.server_name}
+      badges={<HostStatus host={host} />}
+      description="A single server"
+      manual="clusters/clusters"
+      actions={actions}
+    >
       <HostOverview host={host} />
     </Page>
   );
@@ -64,7 +70,7 @@ function Cluster(): ReactNode {
     </>
   );
   return (
-    <Page title="Cluster" description={members.data && countOf(members.data.length, 'member')} manual="clusters" actions={actions}>
+    <Page title="Cluster" description={members.data && countOf(members.data.length, 'member')} manual="clusters/clusters" actions={actions}>
       <Loaded query={members}>{(rows) => <Members members={rows} isAdministrator={isAdministrator} />}</Loaded>
       {isAdministrator && <OpenTokens kind={JOIN_TOKENS} />}
     </Page>

@@ -42,7 +42,7 @@ export function UpgradePage(): ReactNode {
       title="Upgrade"
       parent={{ title: isClustered ? 'Cluster' : 'Server', to: '/cluster' }}
       description={`${plan ? `Version ${plan.state.release}. ` : ''}Instances keep running${isClustered ? ' while one member after the other restarts' : ''}.`}
-      manual="upgrading"
+      manual="start/upgrading"
       actions={start}
     >
       {run && <Outcome run={run} />}

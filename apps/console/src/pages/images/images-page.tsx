@@ -52,7 +52,7 @@ export function ImagesPage(): ReactNode {
     />
   );
   return (
-    <Page title="Images" manual="images-and-remotes" actions={add}>
+    <Page title="Images" manual="instances/images-and-remotes" actions={add}>
       <Inherited feature="images" />
       <Loaded query={images}>
         {(rows) => (

@@ -99,7 +99,7 @@ export function LoginPage({ problem, onLoggedIn }: { readonly problem?: Error; r
         <TextField label="If the link names a different address, paste it here" value={link} onChange={setLink} required />
         <Button type="submit">Log in</Button>
       </form>
-      <ManualLink page="browser-login">Other ways to log in</ManualLink>
+      <ManualLink page="access/browser-login">Other ways to log in</ManualLink>
     </LoginFrame>
   );
 }

@@ -72,7 +72,7 @@ function Shown({ network, url, tab }: NetworkProps & { readonly tab: string }): 
       parent={PARENT}
       description={network.description}
       badges={badges}
-      manual={type === 'ovn' ? 'ovn' : 'networks'}
+      manual={type === 'ovn' ? 'networks/ovn' : 'networks/networks'}
       actions={<ObjectMenu remove={canEdit && <DeleteNetwork network={network} url={url} />} />}
     >
       <Inherited feature="networks" />

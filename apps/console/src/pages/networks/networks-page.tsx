@@ -32,7 +32,7 @@ export function NetworksPage(): ReactNode {
     </Button>
   );
   return (
-    <Page title="Networks" manual="networks" actions={create}>
+    <Page title="Networks" manual="networks/networks" actions={create}>
       <Inherited feature="networks" />
       <Loaded query={networks}>
         {(rows) => (

@@ -36,7 +36,7 @@ export function Findings({ report: { findings, omitted_findings: omitted } }: { 
   if (findings.length === 0) return null;
   const shown = showsAll ? findings : findings.slice(0, SHOWN_FIRST);
   return (
-    <Card title="Needs attention" isFlush actions={<ManualLink page="health#checks" />}>
+    <Card title="Needs attention" isFlush actions={<ManualLink page="clusters/health#checks" />}>
       <ul className="feed">
         {shown.map((finding, index) => (
           <Finding key={index} finding={finding} />

@@ -82,7 +82,7 @@ function Shown({ profile, url, tab }: { readonly profile: Profile; readonly url:
       parent={PARENT}
       description={profile.description}
       badges={users.length > 0 && <Badge tone="info">Applies to {countOf(users.length, 'instance')}</Badge>}
-      manual="projects-and-profiles#profiles"
+      manual="instances/projects-and-profiles#profiles"
       actions={<ObjectMenu rename={isRemovable && rename} remove={isRemovable && remove} />}
     >
       <Inherited feature="profiles" />

@@ -44,7 +44,7 @@ export function ProfilesPage(): ReactNode {
     <Page
       title="Profiles"
       description="Configuration and devices that instances share."
-      manual="projects-and-profiles#profiles"
+      manual="instances/projects-and-profiles#profiles"
       actions={create}
     >
       <Inherited feature="profiles" />

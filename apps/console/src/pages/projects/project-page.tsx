@@ -93,7 +93,7 @@ function Shown({ project, tab }: { readonly project: Project; readonly tab: stri
       parent={PARENT}
       description={project.description}
       badges={badges}
-      manual="projects-and-profiles#projects"
+      manual="instances/projects-and-profiles#projects"
       actions={actions}
     >
       <Sections

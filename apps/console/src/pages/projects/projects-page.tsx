@@ -40,7 +40,7 @@ export function ProjectsPage(): ReactNode {
     <Page
       title="Projects"
       description="Separate sets of instances, each with its own quotas and access."
-      manual="projects-and-profiles#projects"
+      manual="instances/projects-and-profiles#projects"
       actions={create}
     >
       <Loaded query={projects}>

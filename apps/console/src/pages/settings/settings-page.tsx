@@ -40,7 +40,7 @@ export function SettingsPage(): ReactNode {
     );
   };
   return (
-    <Page title="Settings" description="Changes take effect at once." manual="configuration">
+    <Page title="Settings" description="Changes take effect at once." manual="reference/configuration">
       {isReadOnly && (
         <Notice>Only administrators can change settings, and see those that hold passwords, tokens and private addresses.</Notice>
       )}

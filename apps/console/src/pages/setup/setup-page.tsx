@@ -38,7 +38,7 @@ export function SetupPage(): ReactNode {
     <Page
       title="Set up the server"
       description="Storage and a network for new instances. What exists already stays as it is."
-      manual="first-server"
+      manual="start/first-server"
     >
       {isAdministrator ? (
         <Loaded query={pools}>

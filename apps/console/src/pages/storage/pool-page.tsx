@@ -32,7 +32,7 @@ export function PoolPage(): ReactNode {
           title={name}
           parent={PARENT}
           description={pool.description}
-          manual="storage#pools"
+          manual="storage/storage#pools"
           badges={
             <>
               <Badge>{pool.driver}</Badge>

@@ -22,7 +22,7 @@ export function PoolsPage(): ReactNode {
     </Button>
   );
   return (
-    <Page title="Storage" manual="storage" actions={create}>
+    <Page title="Storage" manual="storage/storage" actions={create}>
       <Loaded query={pools}>
         {(rows) => (
           <ObjectList

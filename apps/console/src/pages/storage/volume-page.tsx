@@ -70,7 +70,7 @@ function Shown({ at, volume, tab }: VolumeProps & { readonly tab: string }): Rea
       parent={parentOf(at.pool)}
       description={volume.description}
       badges={<Badge>{contentName(volume.content_type)}</Badge>}
-      manual="storage#volumes"
+      manual="storage/storage#volumes"
       actions={<ObjectMenu rename={canEdit && rename} remove={canEdit && <DeleteVolume at={at} volume={volume} />} />}
     >
       <Inherited feature="storage.volumes" />

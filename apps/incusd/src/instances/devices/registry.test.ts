@@ -10,7 +10,7 @@ import { DEVICE_TYPES } from './registry.js';
 import { validateDevice } from './validation-errors.js';
 
 /**
- * Follows docs/checklists/device-type.md for a kind that the API and the database know, but the daemon does not implement: the TPM of a
+ * Follows docs/internals/checklists/device-type.md for a kind that the API and the database know, but the daemon does not implement: the TPM of a
  * container. The made-up type gives each `path` to one instance only.
  */
 

@@ -94,7 +94,11 @@ export function CreatePage(): ReactNode {
   const isVm = draft.origin !== 'container';
 
   return (
-    <Page title="Create instance" parent={{ title: 'Instances', to: '/instances' }} manual={isVm ? 'virtual-machines' : 'first-server'}>
+    <Page
+      title="Create instance"
+      parent={{ title: 'Instances', to: '/instances' }}
+      manual={isVm ? 'instances/virtual-machines' : 'start/first-server'}
+    >
       {pools?.length === 0 && <NoPool />}
       <form className="with-aside" onSubmit={submit}>
         <fieldset className="stack" disabled={create.isBusy}>

@@ -40,7 +40,7 @@ export function InstancesPage(): ReactNode {
   return (
     <Page
       title="Instances"
-      manual="first-server"
+      manual="start/first-server"
       actions={
         <>
           {allProjects}
