@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { bootLinks, disableServices, START_NO_SERVICES } from './services.mjs';
 
 /**
  * @typedef {(text: string) => void} Say Prints a progress message.
@@ -77,20 +78,24 @@ function osRelease() {
   return existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '';
 }
 
+/** @param {string[]} args */
+function dpkgQuery(...args) {
+  return (spawnSync('dpkg-query', args, { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 }).stdout ?? '').split('\n');
+}
+
+function installedPackages() {
+  const lines = dpkgQuery('-W', '-f', '${Package} ${db:Status-Status}\n');
+  return new Set(lines.filter((line) => line.endsWith(' installed')).map((line) => line.replace(/ .*/, '')));
+}
+
 /** @param {readonly string[]} names */
 export function missingPackages(names) {
-  const { stdout } = spawnSync('dpkg-query', ['-W', '-f', '${Package} ${db:Status-Abbrev}\n', ...names], { encoding: 'utf8' });
-  const installed = new Set(
-    (stdout ?? '')
-      .split('\n')
-      .filter((line) => line.split(' ')[1]?.startsWith('ii'))
-      .map((line) => line.split(' ')[0]),
-  );
-  return names.filter((name) => !installed.has(name));
+  const installed = installedPackages();
+  return [...new Set(names)].filter((name) => !installed.has(name));
 }
 
 /**
- * Installs the missing packages, without starting their services.
+ * Installs the missing packages. Their services are neither started nor left enabled, also when the installation fails halfway.
  * @param {readonly string[]} names
  * @param {Say} say
  */
@@ -100,20 +105,19 @@ export function ensurePackages(names, say = console.log) {
   if (!isRoot()) throw new Error(`these Debian packages are needed, and installing them needs root: ${missing.join(' ')}`);
   say(`Installing Debian packages: ${missing.join(' ')}`);
   apt(['update', '-q'], { quiet: true });
-  apt(['install', '-y', '-q', '--no-install-recommends', ...missing]);
-  if (missing.includes('etcd-server')) disableService('etcd');
-}
-
-/**
- * Debian enables a service when it installs the package, and under systemd starts it in spite of RUNLEVEL. The tests start their own.
- * @param {string} name
- */
-function disableService(name) {
-  const isSystemd = existsSync('/run/systemd/system');
-  const { status, stderr, error } = spawnSync('systemctl', ['disable', ...(isSystemd ? ['--now'] : []), name], { encoding: 'utf8' });
-  // Without systemctl, the init script is what would start it.
-  if (error !== undefined) spawnSync('update-rc.d', [name, 'disable']);
-  else if (status !== 0) throw new Error(`could not disable the service ${name}: ${stderr}`);
+  const [hadPackages, hadLinks] = [installedPackages(), bootLinks()];
+  // Ctrl-C ends apt, and this process stays to disable what apt has enabled until then.
+  const outliveInterrupt = () => undefined;
+  process.on('SIGINT', outliveInterrupt);
+  try {
+    apt(['install', '-y', '-q', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=300', ...missing]);
+  } finally {
+    const packages = dpkgQuery('-W', '-f', '${binary:Package}\n').filter((name) => name && !hadPackages.has(name.replace(/:.*/, '')));
+    const links = bootLinks().filter((link) => !hadLinks.includes(link));
+    const disabled = disableServices(links, dpkgQuery('--listfiles', ...packages));
+    if (disabled.length > 0) say(`Disabled the services of these packages: ${disabled.join(' ')}`);
+    process.off('SIGINT', outliveInterrupt);
+  }
 }
 
 /**
@@ -131,7 +135,7 @@ export function ensureSubordinateIds(say = console.log) {
 
 /** @param {readonly string[]} args */
 function apt(args, { quiet = false } = {}) {
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
+  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', ...START_NO_SERVICES };
   const result = spawnSync('apt-get', args, { env, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 });
   if (result.status !== 0 && !quiet) throw new Error(`apt-get ${args[0]} failed:\n${(result.stderr + result.stdout).slice(-4000)}`);
 }
