@@ -10,16 +10,24 @@ export const DIRECTORIES = {
   release: ['test/release'],
 };
 
+/** The other projects change the host, so plain `jest` runs one only if an argument names it or its directory. */
+const HARMLESS = ['unit', 'simulation'];
+/** @param {string} project */
+const isNamed = (project) => process.argv.slice(2).some((arg) => arg.split(/[=/]/).includes(project));
+const projects = Object.entries(DIRECTORIES).filter(([project]) => HARMLESS.includes(project) || isNamed(project));
+
 export default {
   // Not what a test should take, but what a busy machine may make of it.
   testTimeout: 180_000,
   watchman: false,
-  projects: Object.entries(DIRECTORIES).map(([displayName, directories]) => ({
+  coverageProvider: 'v8',
+  projects: projects.map(([displayName, directories]) => ({
     displayName,
     rootDir: import.meta.dirname,
     roots: directories.map((directory) => `<rootDir>/${directory}`),
     testMatch: ['**/*.test.ts'],
     modulePathIgnorePatterns: ['/dist/'],
+    coveragePathIgnorePatterns: ['/node_modules/', '/dist/', '<rootDir>/(test|tools|\\.build)/'],
     // The runner compiles TypeScript itself.
     runner: '<rootDir>/tools/test/jest/runner.mjs',
     transform: {},

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { stockDaemon } from '../fixtures/daemon.js';
+import { testIf } from '../fixtures/skip.js';
 import { compareTopic, type Difference, describeDifference, isOfTheMachine, judge } from './compare.js';
 import { KNOWN_DIFFERENCES } from './known-differences.js';
 import type { Observation } from './play.js';
@@ -25,7 +26,7 @@ const wanted = process.env['INCUS_CONFORMANCE_TOPICS']?.split(',');
 
 const ALL = TOPICS.map(({ name }) => name);
 const isRoot = process.getuid?.() === 0;
-const canPlay = TOPICS.filter((topic) => (wanted === undefined || wanted.includes(topic.name)) && (topic.needs !== 'host' || isRoot));
+const chosen = TOPICS.filter((topic) => wanted === undefined || wanted.includes(topic.name));
 const hasStock = isRoot && stockDaemon() !== undefined;
 
 const recordOf = (topic: string): string => join(RECORDED, `${topic}.json`);
@@ -55,18 +56,20 @@ describe(`our daemon beside ${hasStock ? 'a stock 6.0.4' : 'the recorded answers
     if (report !== undefined) writeFileSync(report, `${differences.map(describeDifference).join('\n')}\n`);
   });
 
-  test.each(canPlay.map((topic) => [topic.name, topic] as const))('%s', async (name, topic) => {
-    const playing = playTopic(topic, run.ours);
-    // LXC knows control groups by the container's name alone: of two daemons that start and end the same one at once, one fails.
-    if (topic.needs === 'host') await playing;
-    const [ours, stock] = await Promise.all([playing, run.stock === undefined ? recorded(name) : playTopic(topic, run.stock)]);
-    if (recording && run.stock !== undefined) record(name, stock);
-    const found = compareTopic(name, ours, stock).filter((difference) => run.stock !== undefined || !isOfTheMachine(difference));
-    differences.push(...found);
-    played.push(name);
-    const { unknown } = judge(found, KNOWN_DIFFERENCES, [name], ALL);
-    expect(unknown.map(describeDifference).join('\n')).toBe('');
-  });
+  for (const topic of chosen)
+    testIf(topic.needs !== 'host' || isRoot, 'needs root')(topic.name, async () => {
+      const { name } = topic;
+      const playing = playTopic(topic, run.ours);
+      // LXC knows control groups by the container's name alone: of two daemons that start and end the same one at once, one fails.
+      if (topic.needs === 'host') await playing;
+      const [ours, stock] = await Promise.all([playing, run.stock === undefined ? recorded(name) : playTopic(topic, run.stock)]);
+      if (recording && run.stock !== undefined) record(name, stock);
+      const found = compareTopic(name, ours, stock).filter((difference) => run.stock !== undefined || !isOfTheMachine(difference));
+      differences.push(...found);
+      played.push(name);
+      const { unknown } = judge(found, KNOWN_DIFFERENCES, [name], ALL);
+      expect(unknown.map(describeDifference).join('\n')).toBe('');
+    });
 
   test('every known difference still exists', () => {
     const { stale } = judge(differences, KNOWN_DIFFERENCES, played, ALL);

@@ -1,9 +1,10 @@
-import { afterAll, beforeAll, describe } from '@jest/globals';
+import { afterAll, beforeAll } from '@jest/globals';
 import { hasEtcd, TestEtcd } from '../fixtures/etcd.js';
+import { describeIf } from '../fixtures/skip.js';
 import { EtcdGroup, SHORT_LOG } from './etcd-engine.js';
 import { replicatedLogSuite } from './replicated-log.suite.js';
 
-(hasEtcd() ? describe : describe.skip)('with a real etcd', () => {
+describeIf(hasEtcd(), 'needs etcd')('with a real etcd', () => {
   let etcd: TestEtcd;
   beforeAll(async () => {
     etcd = await TestEtcd.start();

@@ -2,9 +2,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { builtPackages } from '../fixtures/debian-packages.js';
 import { debianImage, networkedBusyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 import { BootedSystem } from './booted-system.js';
 
@@ -34,7 +35,7 @@ afterAll(() => {
   if (work !== '') rmSync(work, { recursive: true, force: true });
 });
 
-(usable ? describe : describe.skip).each(releases)('the packages on Debian "%s"', (release) => {
+describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('the packages on Debian "%s"', (release) => {
   let system: BootedSystem;
   let ours: readonly string[];
   const incus = (...args: readonly string[]): string => system.ok('incus', ...args);

@@ -2,9 +2,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { builtPackages } from '../fixtures/debian-packages.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { BootedSystem } from './booted-system.js';
 
 /** Our packages on a Debian with its own Incus: they take the place of Debian's, then `lxd-to-incus` that of the server. */
@@ -20,7 +21,7 @@ const script = (...args: readonly string[]): string[] =>
 
 jest.setTimeout(600_000);
 
-(isUsable ? describe : describe.skip)('on a Debian with its own Incus', () => {
+describeIf(isUsable, 'needs root, debootstrap and the packages of stock Incus')('on a Debian with its own Incus', () => {
   let system: BootedSystem;
   let ours: readonly string[];
   let work = '';

@@ -2,9 +2,10 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { type Flavour, programOf, stockClient, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 
 jest.setTimeout(300_000);
 
@@ -39,7 +40,7 @@ const PLAYBOOK = `
       vars: {ansible_connection: local, ansible_python_interpreter: "{{ ansible_playbook_python }}"}
 `;
 
-(hasAnsible ? describe : describe.skip)('Ansible (needs test/fixtures/ansible.mjs to have installed it)', () => {
+describeIf(hasAnsible, 'needs Ansible')('Ansible', () => {
   let daemon: TestDaemon;
   const workOf = (client: Flavour): string => join(daemon.dir, `ansible-${client}`);
 

@@ -15,6 +15,7 @@ import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { OciRegistry, type TestImage } from '../fixtures/oci-registry.js';
 import { startOvnDaemon } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { testIf, testUnless } from '../fixtures/skip.js';
 import { startStock70, stockDaemon70 } from '../fixtures/stock-daemon-70.js';
 import { until } from '../fixtures/until.js';
 
@@ -242,7 +243,7 @@ describe('networks', () => {
     expect(refusal('start rival')).toContain('IP address "10.132.0.5" already defined');
   });
 
-  (ovnMissing() === undefined ? test : test.skip)('OVN gives addresses of both families, a route and DNS servers', async () => {
+  testUnless(ovnMissing())('OVN gives addresses of both families, a route and DNS servers', async () => {
     const stack = await OvnStack.start();
     await networkedBusyboxImage(stack.dir);
     const server = await startOvnDaemon(stack, stack.dir);
@@ -271,38 +272,41 @@ describe('networks', () => {
   });
 });
 
-(stockDaemon70() === undefined ? test.skip : test)('images, backups and copies go to stock Incus 7.0 and back', async () => {
-  const stock = await startStock70('oci-stock', registry.environment);
-  try {
-    const address = `127.0.0.1:${await freePort()}`;
-    on(stock, `config set core.https_address=${address}`);
-    ok(`config set core.https_address=127.0.0.1:${await freePort()}`);
-    ok(`remote add stock ${on(stock, 'config trust add test --quiet').trim().split('\n').pop() ?? ''}`);
-    registry.publish('shared', 'latest', { config: { Env: ['PATH=/bin', 'HELLO=stock'] } });
-    ok('image copy test:shared local: --alias ours');
-    ok('image copy ours stock: --alias ours');
-    ok('image copy test:shared stock: --alias theirs --public');
-    ok('launch stock:ours stock:of-image');
-    ok('create ours sent');
-    ok('copy sent stock:copied');
-    ok('create test:app checked');
-    ok(`export checked ${daemon.dir}/sent.tar.gz`);
-    ok(`import stock: ${daemon.dir}/sent.tar.gz imported`);
-    ok('launch stock:theirs of-stock-image');
-    ok('create stock:theirs stock:theirs');
-    ok(`export stock:theirs ${daemon.dir}/theirs.tar.gz`);
-    ok(`import ${daemon.dir}/theirs.tar.gz of-stock-backup`);
-    ok('move stock:theirs moved');
-    ok('start stock:copied stock:imported of-stock-backup moved');
-    for (const name of ['stock:of-image', 'stock:copied', 'stock:imported', 'of-stock-image', 'of-stock-backup', 'moved'])
-      await shows(name, 'ps; env', /sleep 86400.*HELLO=/s);
-    ok('image copy stock:theirs local:');
-    const images = JSON.parse(ok('query /1.0/images?recursion=1')) as Image[];
-    expect(images.filter(({ update_source: source }) => source?.alias === 'theirs')).toHaveLength(1);
-  } finally {
-    await stock.dispose();
-  }
-});
+testIf(stockDaemon70() !== undefined, 'needs INCUS_STOCK_DAEMON_70')(
+  'images, backups and copies go to stock Incus 7.0 and back',
+  async () => {
+    const stock = await startStock70('oci-stock', registry.environment);
+    try {
+      const address = `127.0.0.1:${await freePort()}`;
+      on(stock, `config set core.https_address=${address}`);
+      ok(`config set core.https_address=127.0.0.1:${await freePort()}`);
+      ok(`remote add stock ${on(stock, 'config trust add test --quiet').trim().split('\n').pop() ?? ''}`);
+      registry.publish('shared', 'latest', { config: { Env: ['PATH=/bin', 'HELLO=stock'] } });
+      ok('image copy test:shared local: --alias ours');
+      ok('image copy ours stock: --alias ours');
+      ok('image copy test:shared stock: --alias theirs --public');
+      ok('launch stock:ours stock:of-image');
+      ok('create ours sent');
+      ok('copy sent stock:copied');
+      ok('create test:app checked');
+      ok(`export checked ${daemon.dir}/sent.tar.gz`);
+      ok(`import stock: ${daemon.dir}/sent.tar.gz imported`);
+      ok('launch stock:theirs of-stock-image');
+      ok('create stock:theirs stock:theirs');
+      ok(`export stock:theirs ${daemon.dir}/theirs.tar.gz`);
+      ok(`import ${daemon.dir}/theirs.tar.gz of-stock-backup`);
+      ok('move stock:theirs moved');
+      ok('start stock:copied stock:imported of-stock-backup moved');
+      for (const name of ['stock:of-image', 'stock:copied', 'stock:imported', 'of-stock-image', 'of-stock-backup', 'moved'])
+        await shows(name, 'ps; env', /sleep 86400.*HELLO=/s);
+      ok('image copy stock:theirs local:');
+      const images = JSON.parse(ok('query /1.0/images?recursion=1')) as Image[];
+      expect(images.filter(({ update_source: source }) => source?.alias === 'theirs')).toHaveLength(1);
+    } finally {
+      await stock.dispose();
+    }
+  },
+);
 
 test('leases of both families are renewed while the daemon is down', async () => {
   await shows('leased', 'ip address', /10\.133\.0\..*fd42:133:\S+\/128/s);

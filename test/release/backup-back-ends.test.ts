@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { BackupCommands, PASSWORD } from '../fixtures/backup-commands.js';
 import {
   type BackupServer,
@@ -14,11 +14,12 @@ import {
   startSftpServer,
 } from '../fixtures/backup-servers.js';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 
 // Less than the 15 minutes for which restic repeats a request, and than the daemon's 3 minutes for an answer.
 jest.setTimeout(170_000);
 
-(hasBackupServers() ? describe : describe.skip)('back ends of backups', () => {
+describeIf(hasBackupServers(), 'needs sshd and rclone')('back ends of backups', () => {
   const folder = mkdtempSync(join(tmpdir(), 'incus-ts-back-ends-'));
   const servers: BackupServer[] = [];
   let incus: BackupCommands;

@@ -3,12 +3,13 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { BackupCommands, resticPath, stockRestic } from '../fixtures/backup-commands.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { hasS3Server, S3Server } from '../fixtures/s3-server.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
@@ -16,7 +17,7 @@ jest.setTimeout(600_000);
 const MIB = 1024 ** 2;
 const soon = (condition: () => boolean | Promise<boolean>, what: string): Promise<void> => until(condition, 200_000, what, SLOW_POLL_MS);
 
-(hasS3Server() ? describe : describe.skip)('backups to S3', () => {
+describeIf(hasS3Server(), 'needs Garage')('backups to S3', () => {
   const folder = mkdtempSync(join(tmpdir(), 'incus-ts-backup-faults-'));
   const secrets = join(folder, 'secrets');
   let s3: S3Server;

@@ -10,6 +10,7 @@ import { whyNoBtrfs } from '../fixtures/btrfs.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
+import { testIf, testUnless } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 import { once } from 'node:events';
 
@@ -38,7 +39,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-(machinesAreUsable() ? test : test.skip)(
+testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
   'a running VM comes back with its files, NVRAM and TPM; verify finds a write behind its back',
   async () => {
     incus.ok('image import --alias vm', machineFiles().image);
@@ -97,7 +98,7 @@ test('block and ISO volumes come back', () => {
   }
 });
 
-(whyNoBtrfs() === undefined ? test : test.skip)('on btrfs a container is read from a snapshot, which leaves nothing behind', async () => {
+testUnless(whyNoBtrfs())('on btrfs a container is read from a snapshot, which leaves nothing behind', async () => {
   incus.ok('storage create fast btrfs size=256MiB');
   incus.ok('launch bb c1 --storage fast');
   execFileSync('btrfs', ['subvolume', 'create', inPool('fast', 'containers/c1/rootfs/nested')]);

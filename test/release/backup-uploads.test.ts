@@ -3,9 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
 import { hasS3Server, S3Server } from '../fixtures/s3-server.js';
+import { describeIf } from '../fixtures/skip.js';
 
 const INSTANCE = '/1.0/instances/c';
 const DATA = randomBytes(40 << 20);
@@ -23,7 +24,7 @@ async function fetched(key: string): Promise<string> {
   return file;
 }
 
-(hasS3Server() ? describe : describe.skip)('an upload to S3', () => {
+describeIf(hasS3Server(), 'needs Garage')('an upload to S3', () => {
   beforeAll(async () => {
     [daemon, s3] = await Promise.all([TestDaemon.start({ flags: ['--fake'], name: 'uploads' }), S3Server.start()]);
     for (const line of ['storage create p dir', 'create --empty c -s p', 'storage volume create p v user.a=b']) daemon.ok(line.split(' '));

@@ -1,10 +1,11 @@
 /** Buckets pass between this server and the stock daemon of 7.0: in place, and as backups. */
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
 import { stockClient70 } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
 import { S3Client, type S3Credentials } from '../fixtures/s3-client.js';
+import { testIf } from '../fixtures/skip.js';
 import { SourceServer } from '../fixtures/source-server.js';
 import { stockDaemon70 } from '../fixtures/stock-daemon-70.js';
 
@@ -20,7 +21,7 @@ async function contentOf(s3: S3Client, bucket: string): Promise<unknown[]> {
   return Promise.all(objects);
 }
 
-(client === '' || daemon === '' ? test.skip : test)(
+testIf(client !== '' && daemon !== '', 'needs INCUS_STOCK_DAEMON_70 and the 7.0 client')(
   'lxd-to-incus takes buckets over and gives them back, and each server imports the backup of the other',
   async () => {
     const server = new SourceServer({ ...STOCK, ready: ['admin', 'waitready'] }, mkdtempSync('/tmp/incus-takeover-'));

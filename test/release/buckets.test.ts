@@ -11,6 +11,7 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
 import { S3Client, type S3Credentials } from '../fixtures/s3-client.js';
 import { hasS3cmd, S3Programs } from '../fixtures/s3-programs.js';
+import { testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 const MIB = 1024 ** 2;
@@ -53,7 +54,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 });
 
-(hasS3cmd() ? test : test.skip)(
+testIf(hasS3cmd(), 'needs s3cmd')(
   's3cmd syncs a tree with a multipart upload, copies, signs a URL and deletes',
   () => {
     const { programs } = create('dir', 's3cmd');
@@ -72,7 +73,7 @@ afterAll(async () => {
   TIME_LIMIT_MS,
 );
 
-(hasBackupServers() ? test : test.skip)(
+testIf(hasBackupServers(), 'needs sshd and rclone')(
   'rclone syncs a tree, and lists more objects than one page holds',
   () => {
     const { programs } = create('dir', 'rclone');

@@ -3,9 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { StorageBucketFull } from '@incus/api/storage/storage-bucket.js';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 import { hasGateway, TestGateway } from '../harness/ceph-gateway.js';
 
@@ -63,7 +64,7 @@ async function withKills(args: (step: number) => readonly string[], isSettledByS
   }
 }
 
-(hasGateway() ? describe : describe.skip)('cephobject under faults', () => {
+describeIf(hasGateway(), 'needs radosgw')('cephobject under faults', () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'incus-ts-cephobject-'));
     const real = execFileSync('sh', ['-c', 'command -v radosgw-admin'], { encoding: 'utf8' }).trim();

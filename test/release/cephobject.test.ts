@@ -4,13 +4,14 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import { hasBackupServers } from '../fixtures/backup-servers.js';
 import { stockClient70, type TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { S3Client } from '../fixtures/s3-client.js';
 import { hasS3cmd, S3Programs } from '../fixtures/s3-programs.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 import { SourceServer } from '../fixtures/source-server.js';
 import { stockDaemon70 } from '../fixtures/stock-daemon-70.js';
 import { until } from '../fixtures/until.js';
@@ -45,7 +46,7 @@ async function foreignUser(uid: string): Promise<S3Client> {
   return new S3Client(gateway.port, { 'access-key': `${uid}-key`, 'secret-key': 'secret' });
 }
 
-(hasGateway() ? describe : describe.skip)('cephobject', () => {
+describeIf(hasGateway(), 'needs radosgw')('cephobject', () => {
   beforeAll(async () => {
     home = mkdtempSync(join(tmpdir(), 'incus-ts-cephobject-'));
     mkdirSync(join(home, 'tree/deep/er'), { recursive: true });
@@ -174,36 +175,39 @@ async function foreignUser(uid: string): Promise<S3Client> {
     expect(() => cluster.member(1).ok(['storage', 'create', 'bare', 'cephobject'], { client: 'ours' })).toThrow('option is required');
   });
 
-  (hasS3cmd() && hasBackupServers() ? test : test.skip)('what s3cmd, rclone and restic write survives exports and imports', async () => {
-    bucket('create', 's3', 'first', 'size=100MiB');
-    const programs = programsOf('first');
-    programs.s3cmd('sync', '--multipart-chunk-size-mb=5', 'tree/', 's3://p-first/tree/');
-    programs.restic('p-first/restic', 'init');
-    programs.restic('p-first/restic', 'backup', 'tree/deep');
-    mkdirSync(join(home, 'many'));
-    for (let index = 0; index < 1010; index++) writeFileSync(join(home, 'many', `file ${index}+`), String(index));
-    programs.rclone('copy', '--s3-no-check-bucket', '--transfers=16', 'many', ':s3:p-first/many');
-    const headers = { 'content-type': 'text/plain', 'x-amz-meta-owner': 'ann', 'cache-control': 'no-cache' };
-    await clientOf('first').ask('PUT', '/p-first/described', 'text', headers);
+  testIf(hasS3cmd() && hasBackupServers(), 'needs s3cmd and rclone')(
+    'what s3cmd, rclone and restic write survives exports and imports',
+    async () => {
+      bucket('create', 's3', 'first', 'size=100MiB');
+      const programs = programsOf('first');
+      programs.s3cmd('sync', '--multipart-chunk-size-mb=5', 'tree/', 's3://p-first/tree/');
+      programs.restic('p-first/restic', 'init');
+      programs.restic('p-first/restic', 'backup', 'tree/deep');
+      mkdirSync(join(home, 'many'));
+      for (let index = 0; index < 1010; index++) writeFileSync(join(home, 'many', `file ${index}+`), String(index));
+      programs.rclone('copy', '--s3-no-check-bucket', '--transfers=16', 'many', ':s3:p-first/many');
+      const headers = { 'content-type': 'text/plain', 'x-amz-meta-owner': 'ann', 'cache-control': 'no-cache' };
+      await clientOf('first').ask('PUT', '/p-first/described', 'text', headers);
 
-    // The way leads through a local pool, and the original still has its access key.
-    const file = join(home, 'backup.tar.gz');
-    cluster.member(1).ok(['storage', 'create', 'local', 'dir'], { client: 'ours' });
-    on(2, 'export', 's3', 'first', file);
-    bucket('import', 'local', file);
-    bucket('export', 'local', 'first', file);
-    bucket('import', 's3', file, 'second');
-    expect(keyOf('second')['access-key']).not.toBe(keyOf('first')['access-key']);
-    const copy = programsOf('second');
-    for (const tree of ['tree', 'many']) {
-      copy.rclone('copy', '--transfers=16', `:s3:p-second/${tree}`, `back-${tree}`);
-      expect(differences(tree, `back-${tree}`)).toBe('');
-    }
-    expect(copy.restic('p-second/restic', 'check', '--read-data')).toContain('no errors were found');
-    expect((await clientOf('second').ask('GET', '/p-second/described')).headers).toMatchObject(headers);
-    for (const name of ['first', 'second']) bucket('delete', 's3', name);
-    bucket('delete', 'local', 'first');
-  });
+      // The way leads through a local pool, and the original still has its access key.
+      const file = join(home, 'backup.tar.gz');
+      cluster.member(1).ok(['storage', 'create', 'local', 'dir'], { client: 'ours' });
+      on(2, 'export', 's3', 'first', file);
+      bucket('import', 'local', file);
+      bucket('export', 'local', 'first', file);
+      bucket('import', 's3', file, 'second');
+      expect(keyOf('second')['access-key']).not.toBe(keyOf('first')['access-key']);
+      const copy = programsOf('second');
+      for (const tree of ['tree', 'many']) {
+        copy.rclone('copy', '--transfers=16', `:s3:p-second/${tree}`, `back-${tree}`);
+        expect(differences(tree, `back-${tree}`)).toBe('');
+      }
+      expect(copy.restic('p-second/restic', 'check', '--read-data')).toContain('no errors were found');
+      expect((await clientOf('second').ask('GET', '/p-second/described')).headers).toMatchObject(headers);
+      for (const name of ['first', 'second']) bucket('delete', 's3', name);
+      bucket('delete', 'local', 'first');
+    },
+  );
 
   test('an import keeps the credentials, and keys that are no file names', async () => {
     const [file, keys] = [join(home, 'odd.tar.gz'), ['a', 'a/../b', 'a//c', 'dir/', 'x.meta']];
@@ -230,7 +234,7 @@ async function foreignUser(uid: string): Promise<S3Client> {
   });
 
   const [client = '', daemon = ''] = [stockClient70(), stockDaemon70()];
-  (client === '' || daemon === '' ? test.skip : test)(
+  testIf(client !== '' && daemon !== '', 'needs INCUS_STOCK_DAEMON_70 and the 7.0 client')(
     'lxd-to-incus takes a pool over with buckets and keys, and gives it back',
     async () => {
       const kind = { name: 'Incus', client, daemon, folder: 'incus', variables: ['INCUS_DIR', 'INCUS_CONF'], libraries: '' } as const;

@@ -7,6 +7,7 @@ import { type Client, type CommandResult, programOf, stockClient70, TestDaemon }
 import { freeClusterPort, freePort } from '../fixtures/free-port.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { machinesAreUsable } from '../fixtures/machine.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 let daemon: TestDaemon;
@@ -31,7 +32,7 @@ function ok(script: string, client: Client = 'ours'): string {
 }
 
 const refusal = (script: string): string => shell(script).stderr;
-const withStock = stockClient70() === undefined ? describe.skip : describe;
+const withStock = describeIf(stockClient70() !== undefined, 'needs the 7.0 client');
 
 beforeAll(async () => {
   [daemon, other] = await Promise.all([TestDaemon.start({ name: 'client-70' }), TestDaemon.start({ name: 'client-70-other' })]);
@@ -107,7 +108,7 @@ withStock('files', () => {
   });
 });
 
-(machinesAreUsable() ? withStock : describe.skip)('a VM', () => {
+(machinesAreUsable() ? withStock : describeIf(false, 'needs root and QEMU on x86_64'))('a VM', () => {
   const boot = 'incus low-level secureboot';
   beforeAll(() => {
     ok(`incus create --empty --vm v1 -d root,size=16MiB -c security.secureboot=false; pair a; pair b; cat a.crt b.crt > ab.crt`);

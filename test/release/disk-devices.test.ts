@@ -8,6 +8,7 @@ import { BackupCommands } from '../fixtures/backup-commands.js';
 import { whyNoBtrfs } from '../fixtures/btrfs.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { testUnless } from '../fixtures/skip.js';
 
 jest.setTimeout(300_000);
 
@@ -16,7 +17,7 @@ let incus: BackupCommands;
 const guest = (script: string): string => incus.ok('exec c -- sh -ec', script).trim();
 const rootfs = (...path: readonly string[]): string => join(incus.daemon.dir, 'containers', 'c', 'rootfs', ...path);
 const volume = (name: string, pool = 'dir'): string => join(incus.daemon.dir, 'storage-pools', pool, 'custom', `default_${name}`);
-const withBtrfs = whyNoBtrfs() === undefined ? test : test.skip;
+const withBtrfs = testUnless(whyNoBtrfs());
 
 beforeAll(async () => {
   incus = new BackupCommands(await TestDaemon.start({ name: 'disk-devices' }));

@@ -1,5 +1,5 @@
 /** A copy of a real VM's disks is updated only by their changed blocks. The daemon runs in this process. The tests run in order. */
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -9,6 +9,7 @@ import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { DaemonSlice } from '../fixtures/daemon-slice.js';
 import { machineFiles, machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MomentReader } from '../fixtures/moment-reader.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(400_000);
@@ -20,7 +21,7 @@ const VOLUME = '/1.0/storage-pools/pool/volumes/custom';
 const DATA = '/dev/$(grep -lx 32768 /sys/block/sd?/size | cut -d/ -f4)';
 const KNOWN = expect.any(Number);
 
-(machinesAreUsable() ? describe : describe.skip)('the changed blocks of a VM', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the changed blocks of a VM', () => {
   let dir: string;
   let slice: DaemonSlice;
   const reader = new MomentReader(() => slice, ['virtual-machine/v1', 'custom/data']);

@@ -9,6 +9,7 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
+import { testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
@@ -149,16 +150,19 @@ test('an application is updated from a private registry, keeps the keys of the u
   expect(ok('config show app') + ok('query /1.0/x-image-updates')).not.toContain('hunter2');
 });
 
-(machinesAreUsable() ? test : test.skip)('a VM is checked through its agent, and comes back after a failed update', async () => {
-  ok(`image import ${machineFiles().image} --alias tiny`);
-  ok('launch tiny v1 --vm -c security.secureboot=false -c limits.memory=384MiB -c healthcheck.interval=2s');
-  ok('wait v1 agent --timeout 200');
-  inside('v1', 'busybox ip link set lo up; mkdir -p /tmp/www; echo fine >/tmp/www/ping; busybox httpd -p 127.0.0.1:8080 -h /tmp/www');
-  ok('config set v1 healthcheck.tcp=8080 healthcheck.http=8080/ping healthcheck.command=true');
-  ok('wait v1 healthy --timeout 60');
-  ok('config set v1 healthcheck.tcp=8081');
-  expect(await untilUnhealthy('v1')).toMatch(/connect/);
-  const generation = ok('config get v1 volatile.uuid.generation');
-  expect(refusal('rebuild tiny v1 --force')).toMatch(/the new version is unhealthy: .*The previous version runs again/);
-  expect([ok('list v1 -f csv -c s'), ok('config get v1 volatile.uuid.generation')]).toEqual(['RUNNING', generation]);
-});
+testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
+  'a VM is checked through its agent, and comes back after a failed update',
+  async () => {
+    ok(`image import ${machineFiles().image} --alias tiny`);
+    ok('launch tiny v1 --vm -c security.secureboot=false -c limits.memory=384MiB -c healthcheck.interval=2s');
+    ok('wait v1 agent --timeout 200');
+    inside('v1', 'busybox ip link set lo up; mkdir -p /tmp/www; echo fine >/tmp/www/ping; busybox httpd -p 127.0.0.1:8080 -h /tmp/www');
+    ok('config set v1 healthcheck.tcp=8080 healthcheck.http=8080/ping healthcheck.command=true');
+    ok('wait v1 healthy --timeout 60');
+    ok('config set v1 healthcheck.tcp=8081');
+    expect(await untilUnhealthy('v1')).toMatch(/connect/);
+    const generation = ok('config get v1 volatile.uuid.generation');
+    expect(refusal('rebuild tiny v1 --force')).toMatch(/the new version is unhealthy: .*The previous version runs again/);
+    expect([ok('list v1 -f csv -c s'), ok('config get v1 volatile.uuid.generation')]).toEqual(['RUNNING', generation]);
+  },
+);

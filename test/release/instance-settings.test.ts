@@ -9,11 +9,12 @@ import { mountPointsBelow } from '@incus/drivers/host/mount.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DrivenVm } from '../fixtures/driven-vm.js';
 import { bed, events, newDriver, run, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
+import { lacks, testUnless } from '../fixtures/skip.js';
 
 jest.setTimeout(120_000);
 
 const PATH = process.env['PATH'];
-const ifInstalled = (program: string): typeof test.skip => (spawnSync(program, ['--help']).error === undefined ? test : test.skip);
+const ifInstalled = (program: string): typeof test.skip => testUnless(lacks(program));
 const devicesOf = ({ key }: ContainerSpec): string => join(bed.base, 'devices', key);
 const scoreOf = (pid: number): number => Number(readFileSync(`/proc/${pid}/oom_score_adj`, 'utf8'));
 

@@ -2,13 +2,14 @@
  * Virtual machines as their users drive them: through the daemon, with the stock client and ours. One machine is booted and goes through
  * its life in order.
  */
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, stockClient, TestDaemon } from '../fixtures/daemon.js';
 import { machineFiles, machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 const GiB = 1024 ** 3;
@@ -16,7 +17,7 @@ const GiB = 1024 ** 3;
 const BOOT_MS = 120_000;
 jest.setTimeout(300_000);
 
-(machinesAreUsable() ? describe : describe.skip)('the life of a virtual machine', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the life of a virtual machine', () => {
   let daemon: TestDaemon;
   const stock: Client = stockClient() === undefined ? 'ours' : 'stock';
   const list = (columns: string, client: Client = 'ours'): string =>

@@ -2,12 +2,13 @@
  * Claim: a virtual machine that moves while it runs keeps its memory and its disk, and runs on exactly one member, whichever daemon is
  * killed at whichever step. Method: two members and one small machine, moved to and fro.
  */
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { existsSync, readdirSync, readlinkSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
@@ -32,7 +33,7 @@ const STEPS: readonly { readonly what: string; readonly shows: (to: TestDaemon) 
   { what: 'it runs there', shows: (to) => !existsSync(join(to.dir, 'run/v1/moving')) },
 ];
 
-(machinesAreUsable() ? describe : describe.skip)('a machine moves between members while it runs', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('a machine moves between members while it runs', () => {
   let members: MachineMembers;
   const machines = (): string[] => [0, 1].flatMap((index) => machineProcesses(members.member(index).dir, 'v1'));
 

@@ -12,6 +12,7 @@ import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { launchOnOvn, startOvnDaemon, UPLINK } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless, testIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 /** Network features of Incus 7.0 with real containers. Needs root. To forward a port of a VM, set INCUS_AGENT_PATH to agents of 7.0.2. */
@@ -88,7 +89,7 @@ describe('incus port-forward', () => {
     expect(answers.map((answer) => answer === sent)).toEqual([true, true, true]);
   });
 
-  (stockClient70() === undefined ? test.skip : test)('the stock client gets a greeting through a different member', async () => {
+  testIf(stockClient70() !== undefined, 'needs the 7.0 client')('the stock client gets a greeting through a different member', async () => {
     const { open } = await forward(cluster.member(1), 'web', '25', '7.0');
     expect([await text(open()), await text(open())]).toEqual(['220 ready', '220 ready']);
   });
@@ -114,7 +115,7 @@ describe('incus port-forward', () => {
   });
 });
 
-(ovnMissing() === undefined ? describe : describe.skip)('with Open vSwitch', () => {
+describeUnless(ovnMissing())('with Open vSwitch', () => {
   let stack: OvnStack;
   let daemon: TestDaemon;
 
@@ -243,7 +244,7 @@ describe('incus port-forward', () => {
     }
   });
 
-  (machinesAreUsable() ? test : test.skip)(
+  testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
     'a VM gets a port, disciplines for its queues, disk bursts, and a USB NIC on OVN',
     async () => {
       ok(`network create blue --type=ovn network=${UPLINK} ipv4.address=10.118.0.1/24 ipv4.nat=true ipv6.address=none`);

@@ -1,11 +1,12 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /**
@@ -24,7 +25,7 @@ interface Notice {
   readonly data: readonly (readonly [uuid: string, action: string, name: string | null, addresses: unknown])[];
 }
 
-(ovnMissing() === undefined ? describe : describe.skip)('launches on an OVN network', () => {
+describeUnless(ovnMissing())('launches on an OVN network', () => {
   let stack: OvnStack;
   let cluster: FakeCluster;
 

@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { messageOf } from '@incus/base/fault.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { OvnMachines } from '../fixtures/ovn-machines.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless, testIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 /** A network of OVN across three machines with tunnels between them. Needs root and Debian's packages of OVN. */
@@ -16,7 +17,7 @@ jest.setTimeout(300_000);
 const NAMES = ['one', 'two', 'three'];
 const missing = ovnMissing();
 
-(missing === undefined ? describe : describe.skip)(`OVN across members${missing === undefined ? '' : ` (${missing})`}`, () => {
+describeUnless(missing)('OVN across members', () => {
   let stack: OvnStack;
   let machines: OvnMachines;
   let images = '';
@@ -80,42 +81,45 @@ const missing = ovnMissing();
     for (const at of NAMES.keys()) await until(() => reaches(at, OvnMachines.gateway), 15_000, `the way out from ${at}`);
   });
 
-  (machinesAreUsable() ? test : test.skip)('a virtual machine keeps its address and its memory when it moves while it runs', async () => {
-    daemon(0).ok(['image', 'import', machineFiles().image, '--alias', 'tiny']);
-    const options = ['-d', 'root,size=200MiB', '-c', 'security.secureboot=false', '-c', 'migration.stateful=true'];
-    daemon(0).ok(['launch', 'tiny', 'v1', '--vm', '--network', 'blue', '--target', 'one', ...options]);
-    const inGuest = (...command: readonly string[]): string => daemon(0).ok(['exec', 'v1', '--', ...command]);
-    await until(() => daemon(0).incus(['exec', 'v1', '--', 'true']).status === 0, 120_000, 'the agent', SLOW_POLL_MS);
-    inGuest('sh', '-c', 'echo kept >/tmp/file');
-    const address = (): string => /10\.118\.0\.\d+/.exec(inGuest('ip', '-4', 'addr', 'show', 'eth0'))?.[0] ?? '';
-    await until(() => address() !== '', 30_000, 'an address').catch(explain);
-    const before = address();
-    await until(() => reaches(2, before), 15_000, 'the machine');
-    const ports = (): string[] => stack.nbctl('--bare', '--columns=_uuid', 'list', 'logical_switch_port').split('\n').toSorted();
-    const known = ports();
-    const uuid = daemon(0).ok(['config', 'get', 'v1', 'volatile.uuid']).trim();
-    const moved = daemon(0).incusInBackground(['move', 'v1', '--target', 'two']);
-    // Until the guest runs there, the target must not draw its packets.
-    await until(() => vsctl(stack, 'two', 'list', 'interface').includes(uuid), 30_000, 'the port at the target', SLOW_POLL_MS);
-    expect(JSON.parse(daemon(1).ok(['query', '/1.0/instances/v1']))).toMatchObject({ location: 'two' });
-    expect(await moved).toBe(0);
-    expect(ports()).toEqual(known);
-    await until(() => reaches(2, before), 15_000, 'the machine where it is now').catch(explain);
-    // A switch that waits for an interface opens it while it is being set up, and can leave it down.
-    const link = daemon(0).ok(['config', 'get', 'v1', 'volatile.eth0.host_name']).trim();
-    expect(machines.log(1, 'ovs-vswitchd')).toContain(`added interface ${link}`);
-    expect(machines.log(1, 'ovs-vswitchd')).not.toContain(`could not open network device ${link}`);
-    expect([inGuest('cat', '/tmp/file'), address()]).toEqual(['kept\n', before]);
-    for (const isConnected of [false, true]) {
-      daemon(0).ok(['config', 'device', 'set', 'v1', 'eth0', `connected=${isConnected}`]);
-      await until(
-        () => inGuest('cat', '/sys/class/net/eth0/carrier') === `${Number(isConnected)}\n`,
-        5_000,
-        'the guest to notice its cable',
-      );
-    }
-    daemon(0).ok(['delete', '--force', 'v1']);
-  });
+  testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
+    'a virtual machine keeps its address and its memory when it moves while it runs',
+    async () => {
+      daemon(0).ok(['image', 'import', machineFiles().image, '--alias', 'tiny']);
+      const options = ['-d', 'root,size=200MiB', '-c', 'security.secureboot=false', '-c', 'migration.stateful=true'];
+      daemon(0).ok(['launch', 'tiny', 'v1', '--vm', '--network', 'blue', '--target', 'one', ...options]);
+      const inGuest = (...command: readonly string[]): string => daemon(0).ok(['exec', 'v1', '--', ...command]);
+      await until(() => daemon(0).incus(['exec', 'v1', '--', 'true']).status === 0, 120_000, 'the agent', SLOW_POLL_MS);
+      inGuest('sh', '-c', 'echo kept >/tmp/file');
+      const address = (): string => /10\.118\.0\.\d+/.exec(inGuest('ip', '-4', 'addr', 'show', 'eth0'))?.[0] ?? '';
+      await until(() => address() !== '', 30_000, 'an address').catch(explain);
+      const before = address();
+      await until(() => reaches(2, before), 15_000, 'the machine');
+      const ports = (): string[] => stack.nbctl('--bare', '--columns=_uuid', 'list', 'logical_switch_port').split('\n').toSorted();
+      const known = ports();
+      const uuid = daemon(0).ok(['config', 'get', 'v1', 'volatile.uuid']).trim();
+      const moved = daemon(0).incusInBackground(['move', 'v1', '--target', 'two']);
+      // Until the guest runs there, the target must not draw its packets.
+      await until(() => vsctl(stack, 'two', 'list', 'interface').includes(uuid), 30_000, 'the port at the target', SLOW_POLL_MS);
+      expect(JSON.parse(daemon(1).ok(['query', '/1.0/instances/v1']))).toMatchObject({ location: 'two' });
+      expect(await moved).toBe(0);
+      expect(ports()).toEqual(known);
+      await until(() => reaches(2, before), 15_000, 'the machine where it is now').catch(explain);
+      // A switch that waits for an interface opens it while it is being set up, and can leave it down.
+      const link = daemon(0).ok(['config', 'get', 'v1', 'volatile.eth0.host_name']).trim();
+      expect(machines.log(1, 'ovs-vswitchd')).toContain(`added interface ${link}`);
+      expect(machines.log(1, 'ovs-vswitchd')).not.toContain(`could not open network device ${link}`);
+      expect([inGuest('cat', '/tmp/file'), address()]).toEqual(['kept\n', before]);
+      for (const isConnected of [false, true]) {
+        daemon(0).ok(['config', 'device', 'set', 'v1', 'eth0', `connected=${isConnected}`]);
+        await until(
+          () => inGuest('cat', '/sys/class/net/eth0/carrier') === `${Number(isConnected)}\n`,
+          5_000,
+          'the guest to notice its cable',
+        );
+      }
+      daemon(0).ok(['delete', '--force', 'v1']);
+    },
+  );
 
   test('a fixed address is taken on all members', () => {
     const fix = (name: string): string[] => ['config', 'device', 'set', name, 'eth0', `ipv4.address=${addressOf(0)}`];

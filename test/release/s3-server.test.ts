@@ -1,10 +1,11 @@
 /** The S3 server of the tests does what the tests of backups rely on. */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
 import { hasS3Server, S3Server } from '../fixtures/s3-server.js';
+import { testIf } from '../fixtures/skip.js';
 
-(hasS3Server() ? test : test.skip)(
+testIf(hasS3Server(), 'needs Garage')(
   'the bucket holds a restic repository, keeps it when the server is killed, and can be full',
   async () => {
     const s3 = await S3Server.start();

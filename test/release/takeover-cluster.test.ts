@@ -3,8 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { OvnStack } from '../fixtures/ovn-stack.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 import { ODD_TEXT, SOURCE_KINDS, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
 
@@ -16,7 +17,7 @@ const UPLINK = 'takeoverwan';
 const isNamed = (text: string): boolean => !/^[0-9a-f-]{36}$/.test(text);
 const addressOf = (at: number): string => `127.0.0.${at + 1}:8443`;
 
-(SOURCE_KINDS.length === 0 ? describe.skip : describe).each(SOURCE_KINDS)('a cluster of $name', (kind) => {
+describeIf(SOURCE_KINDS.length > 0, 'needs LXD or stock Incus').each(SOURCE_KINDS)('a cluster of $name', (kind) => {
   let members: SourceServer[] = [];
   let base = '';
   /** Not in LXD 4.0. */
@@ -113,7 +114,7 @@ cluster: {enabled: true, server_name: ${name}, server_address: "${addressOf(at +
   }, 300_000);
 
   // It takes long, and does not depend on the kind of source.
-  (kind === SOURCE_KINDS[0] ? test : test.skip)(
+  testIf(kind === SOURCE_KINDS[0], 'runs for the first source only')(
     'no member is done while one has restored itself, and all go back',
     async () => {
       const [first, second, third] = members as [SourceServer, SourceServer, SourceServer];

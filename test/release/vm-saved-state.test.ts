@@ -3,14 +3,15 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
+import { runSeed } from '../../tools/test/seed.mjs';
 import { DrivenVm } from '../fixtures/driven-vm.js';
 import { machineFiles } from '../fixtures/machine.js';
+import { testIf } from '../fixtures/skip.js';
 import { Seeded } from '../simulation/seeded.js';
 
 jest.setTimeout(900_000);
 
 const PATH = process.env['PATH'] ?? '';
-const SEED = Number(process.env['INCUS_TEST_SEED'] ?? '25');
 
 let vm: DrivenVm;
 beforeAll(async () => {
@@ -69,8 +70,8 @@ test('devices from before and after a new CPU, added against the order of their 
 });
 
 const names = Object.keys(CHANGES) as (keyof typeof CHANGES)[];
-const random = new Seeded(SEED);
-const sequences = [1, 2].map(() => Array.from({ length: 4 }, () => random.pick(names)));
+const fixed = new Seeded(25);
+const sequences = [fixed, fixed, new Seeded(runSeed())].map((random) => Array.from({ length: 4 }, () => random.pick(names)));
 
 test.each(sequences.map((changes) => ({ changes })))('then $changes', ({ changes }) => survives(changes));
 
@@ -79,7 +80,7 @@ const use = (suite: string): void =>
   void (process.env['PATH'] = `${join(process.env['INCUS_TEST_CACHE'] ?? '', `qemu-${suite}/bin`)}:${PATH}`);
 const major = async (): Promise<number> => (await vm.ask<{ qemu: { major: number } }>('query-version')).qemu.major;
 
-(isOldest ? test : test.skip)('it resumes on QEMU 10 from the state of 7.2, migrates on to 11, and is saved there', async () => {
+testIf(isOldest, 'needs QEMU 7 in PATH')('it resumes on QEMU 10 from the state of 7.2, migrates on to 11, and is saved there', async () => {
   await vm.save();
   use('trixie');
   await vm.resume();

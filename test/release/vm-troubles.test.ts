@@ -1,11 +1,12 @@
 /** One small guest meets a full pool, ejects an ISO, and releases a disk late. The tests run in order. */
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(400_000);
@@ -18,7 +19,7 @@ int main(int count, char **words) {
   return ioctl(drive, CDROMEJECT) != 0 || (count > 2 && ioctl(drive, CDROMCLOSETRAY) != 0);
 }`;
 
-(machinesAreUsable() ? describe : describe.skip)('a VM in trouble', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('a VM in trouble', () => {
   let daemon: TestDaemon;
   let work: string;
   const ok = (line: string): string => daemon.ok(line.split(' '), { client: 'ours' }).trim();

@@ -1,4 +1,5 @@
 import { test } from '@jest/globals';
+import { runSeed } from '../../tools/test/seed.mjs';
 import { Seeded } from './seeded.js';
 
 const FIXED = 60;
@@ -6,8 +7,7 @@ const FRESH = 15;
 
 /** `SEED=n` repeats one case of every claim. */
 const only = process.env['SEED'];
-const fresh = Math.floor(Math.random() * 2 ** 31);
-if (only === undefined) console.log(`fresh seeds from ${fresh}`);
+const fresh = runSeed();
 
 const seeds =
   only === undefined

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { runSeed } from '../../tools/test/seed.mjs';
 import { simulate } from './sim-cluster.js';
 
 const STEPS = 6000;
@@ -14,8 +15,7 @@ test('a fixed set of seeds keeps every property under all faults', () => {
 });
 
 test('fresh seeds keep them too', () => {
-  const from = Math.floor(Math.random() * 2 ** 31);
-  console.log(`fresh seeds from ${from}`);
+  const from = runSeed();
   for (let seed = from; seed < from + 30; seed++) {
     const report = simulate({ seed, steps: STEPS });
     expect({ ...report.violation, replay: replay(seed) }).toEqual({ replay: replay(seed) });

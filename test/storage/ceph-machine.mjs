@@ -3,7 +3,6 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { CEPH_PACKAGES, ensurePackages } from '../../tools/debian.mjs';
 import { serveCephTools } from './ceph-tools-server.mjs';
 import { machineImage } from './machine-image.mjs';
 
@@ -19,7 +18,6 @@ const [TAP, HOST, GUEST] = ['ceph0', '10.99.0.1', '10.99.0.2'];
 /** Downloads what is missing, and then runs this program again in a network of its own. Returns only there. */
 export async function enterOwnNetwork() {
   if (process.env[IS_APART] !== undefined) return;
-  ensurePackages(CEPH_PACKAGES);
   await machineImage('shared');
   const argv = ['--net', '--mount', '--propagation=private', 'sh', join(root, 'tools/own-network.sh'), ...process.argv];
   process.exit(spawnSync('unshare', argv, { stdio: 'inherit', env: { ...process.env, [IS_APART]: '1' } }).status ?? 1);

@@ -19,7 +19,8 @@ import { copyFile, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/p
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ensurePackages, stockIncus, TEST_PACKAGES, VIRTUAL_MACHINE_PACKAGES } from '../../tools/debian.mjs';
+import { CEPH_PACKAGES, ensurePackages, RUN_PACKAGES, stockIncus, TEST_PACKAGES, VIRTUAL_MACHINE_PACKAGES } from '../../tools/debian.mjs';
+import { confirmInstallation } from '../../tools/test/consent.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { bundleSuite } from './bundle.mjs';
 import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
@@ -66,6 +67,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     match: { type: 'string', default: '' },
+    yes: { type: 'boolean', default: false },
     tour: { type: 'boolean' },
     backups: { type: 'boolean' },
     networks: { type: 'boolean' },
@@ -81,7 +83,10 @@ const { values, positionals } = parseArgs({
   },
 });
 const kinds = positionals.length > 0 ? positionals : ['zfs', 'lvm', 'lvm-thick'];
-ensurePackages([...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES]);
+const cephPackages = kinds.some((kind) => kind.startsWith('ceph')) ? CEPH_PACKAGES : [];
+const packages = [...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES, ...cephPackages];
+await confirmInstallation(packages, values);
+ensurePackages(packages);
 
 if (values.takeover !== undefined) {
   const pools = positionals.length > 0 ? positionals : ['zfs', 'lvm'];

@@ -2,8 +2,9 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_pr
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** What a router learns from the daemon by BGP: BIRD, in a network of its own. Needs root. */
@@ -18,7 +19,7 @@ const [ours6, theirs6] = [`fd43:${third}::1`, `fd43:${third}::2`];
 const lan = `10.97.${third}`;
 
 const hasBird = spawnSync('bird', ['--version']).error === undefined;
-const when: typeof describe.skip = hasBird ? describe : describe.skip;
+const when = describeIf(hasBird, 'needs BIRD');
 
 when('a BGP neighbour', () => {
   let daemon: TestDaemon;

@@ -12,6 +12,7 @@ import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { PoolSpec, SnapshotRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { loopDevicesOf, whyNoBtrfs } from '../fixtures/btrfs.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeUnless } from '../fixtures/skip.js';
 
 const SIDECAR = join(import.meta.dirname, '../../.build/native/incus-sidecar');
 
@@ -21,7 +22,7 @@ const SIDECAR = join(import.meta.dirname, '../../.build/native/incus-sidecar');
 jest.setTimeout(240_000);
 
 const reason = whyNoBtrfs();
-const onBtrfs = reason === undefined ? describe : describe.skip;
+const onBtrfs = describeUnless(reason);
 const exec = promisify(execFile);
 const never = new AbortController().signal;
 const ignore = (): void => undefined;
@@ -85,8 +86,6 @@ async function expectNested(root: string): Promise<void> {
     expect([path, await isReadOnly(join(root, path))]).toEqual([path, path === 'a/b']);
   }
 }
-
-if (reason !== undefined) test.skip(`btrfs pools: ${reason}`, ignore);
 
 onBtrfs('the btrfs driver', () => {
   beforeAll(async () => {

@@ -2,12 +2,13 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
 import type { Command } from '../../apps/incus/src/cli/command.js';
 import { GLOBAL_FLAGS } from '../../apps/incus/src/cli/global-flags.js';
 import { findCommand, resolve } from '../../apps/incus/src/cli/resolve.js';
 import { COMMANDS } from '../../apps/incus/src/commands/tree.js';
 import { stockClient70 } from '../fixtures/daemon.js';
+import { testIf } from '../fixtures/skip.js';
 
 /** What the stock client 7.0 has and ours may lack: a command with all below it, or one flag. */
 const KNOWN_GAPS: Readonly<Record<string, string>> = {
@@ -59,7 +60,7 @@ async function gapsOf({ words, flags }: StockCommand): Promise<string[]> {
 
 const client = stockClient70();
 
-(client === undefined ? test.skip : test)('our client has the commands and flags of the stock client 7.0', async () => {
+testIf(client !== undefined, 'needs the 7.0 client')('our client has the commands and flags of the stock client 7.0', async () => {
   const commands = stockCommands(client!);
   expect(commands.find(({ words }) => words.join(' ') === 'file pull')?.flags).toEqual(expect.arrayContaining(['--recursive', '-r']));
   const gaps = (await Promise.all(commands.map(gapsOf))).flat();

@@ -4,10 +4,11 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { SCENARIOS } from '../fixtures/cli-scenarios.js';
 import { type CommandResult, type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { Terminal } from '../fixtures/terminal.js';
 
 /**
@@ -72,7 +73,7 @@ function play(client: Flavour, scenario: string): Played[] {
     });
 }
 
-(possible ? describe : describe.skip)('our commands about objects and the stock ones', () => {
+describeIf(possible, 'needs root and stock Incus 6.0')('our commands about objects and the stock ones', () => {
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-objects-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli-objects' });

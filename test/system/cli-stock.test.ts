@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { parse } from 'yaml';
 import { type CommandResult, type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { Terminal } from '../fixtures/terminal.js';
 import { until } from '../fixtures/until.js';
 
@@ -69,7 +70,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-(possible ? describe : describe.skip)('our command line and the stock one', () => {
+describeIf(possible, 'needs root and stock Incus 6.0')('our command line and the stock one', () => {
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-cli-'));
     daemon = await TestDaemon.start({ flavour: 'stock', name: 'cli' });

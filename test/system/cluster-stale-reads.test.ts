@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { stockClient } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 import { Api } from '../harness/daemons/api-call.js';
 
@@ -77,7 +78,7 @@ test('an answer that is older than the client accepts is refused, and who says n
   expect(await ask()).toBe(503);
 }, 30_000);
 
-(stockClient() === undefined ? test.skip : test)(
+testIf(stockClient() !== undefined, 'needs stock Incus 6.0')(
   'the stock client reports that the cluster is unavailable',
   () => {
     const stock = cluster.member(1).incus(['list'], { client: 'stock' });

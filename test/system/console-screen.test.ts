@@ -2,12 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Visitor } from '../fixtures/console/browser.js';
 import { ConsoleBed, withBrowser } from '../fixtures/console/console-bed.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
+import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 const LIT_PIXELS = `(() => {
@@ -16,7 +17,7 @@ const LIT_PIXELS = `(() => {
   return canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data.filter((value, index) => index % 4 === 1 && value > 128).length;
 })()`;
 
-(machinesAreUsable() ? withBrowser : describe.skip)('a VM in the console', () => {
+(machinesAreUsable() ? withBrowser : describeIf(false, 'needs root and QEMU on x86_64'))('a VM in the console', () => {
   let daemon: TestDaemon;
   let bed: ConsoleBed;
   let admin: Visitor;

@@ -2,8 +2,9 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_pr
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { builtPackages } from '../fixtures/debian-packages.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /**
@@ -79,7 +80,7 @@ async function startDaemon(): Promise<ChildProcess> {
   return daemon;
 }
 
-(usable ? describe : describe.skip)('Debian packages', () => {
+describeIf(usable, 'needs root and dpkg-dev')('Debian packages', () => {
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-packages-'));
     for (const name of ['memory', 'root', 'packages']) mkdirSync(join(work, name));
@@ -127,7 +128,7 @@ async function startDaemon(): Promise<ChildProcess> {
     expect(run('systemd-analyze', 'verify', '/lib/systemd/system/incusd.service').output).not.toMatch(/incusd\.service:\d+|not executable/);
   }, 300_000);
 
-  (stockClientPackage === undefined ? test.skip : test)('conflict with the stock client', () => {
+  testIf(stockClientPackage !== undefined, 'needs the package of the stock client')('conflict with the stock client', () => {
     const simulated = run('dpkg', '--dry-run', '-i', join(stockPackages, stockClientPackage ?? ''));
     expect(simulated.output).toMatch(/conflict/);
     expect(simulated.status).not.toBe(0);

@@ -2,9 +2,10 @@ import { spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage, debianImage, networkedBusyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** A step may unpack an image, wait for DHCP or for a clean shutdown. */
@@ -24,7 +25,7 @@ const possible = (pair: (typeof PAIRS)[number]): boolean =>
   (pair.client === 'ours' || stockClient() !== undefined) && (pair.daemon === 'ours' || stockDaemon() !== undefined);
 
 for (const pair of PAIRS) {
-  (possible(pair) ? describe : describe.skip)(`${pair.client} client, ${pair.daemon} daemon`, () => {
+  describeIf(possible(pair), 'needs stock Incus 6.0')(`${pair.client} client, ${pair.daemon} daemon`, () => {
     let daemon: TestDaemon;
     let work: string;
     const ok = (args: readonly string[], input?: string): string =>

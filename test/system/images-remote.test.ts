@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { type CommandResult, type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 
 /**
  * Our daemon, the stock one and a simplestreams server, and images between them: whoever gives, takes or asks, the image
@@ -147,7 +148,7 @@ function ok(daemon: Flavour, args: readonly string[], client: Flavour = 'stock')
   return result.stdout;
 }
 
-(possible ? describe : describe.skip)('images', () => {
+describeIf(possible, 'needs root and stock Incus 6.0')('images', () => {
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-images-'));
     writeTree();

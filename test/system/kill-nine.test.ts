@@ -3,13 +3,14 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { runSeed } from '../../tools/test/seed.mjs';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 
 jest.setTimeout(600_000);
 
 const ROUNDS = Number(process.env['INCUS_KILL_ROUNDS'] ?? '50');
-const SEED = Number(process.env['INCUS_SEED'] ?? Date.now() % 100_000);
+const SEED = runSeed();
 /** Long enough to reach every phase of a launch and a delete, short enough to hit each often. */
 const KILL_AFTER_MS_MAX = 450;
 

@@ -21,6 +21,7 @@ import {
   useBed,
   when,
 } from '../fixtures/lxc-bed.js';
+import { testIf } from '../fixtures/skip.js';
 
 const KEY = 'security.syscalls.intercept';
 const on = (...names: string[]): Record<string, string> => Object.fromEntries(names.map((name) => [`${KEY}.${name}`, 'true']));
@@ -102,7 +103,7 @@ when('system call interception', () => {
     expect(uptime).toBeLessThanOrEqual(process.uptime() + 1);
   });
 
-  (process.arch === 'x64' ? test : test.skip)('32-bit programs get nodes, and a sysinfo of their size', async () => {
+  testIf(process.arch === 'x64', 'needs x86_64')('32-bit programs get nodes, and a sysinfo of their size', async () => {
     const { sh } = await launch('narrow', { config: { ...on('mknod', 'sysinfo'), ...MEMORY } });
     expect(await sh('probe 32-bit; stat -c %t:%T narrow')).toBe(`${MEMORY_BYTES} 1234 ok\n1:5`);
   });
@@ -218,7 +219,7 @@ when('system call interception', () => {
     expect(await sh('probe sysinfo; mknod null c 1 3 && echo served')).toBe('EPERM\nserved');
   });
 
-  (kernelAtLeast(release(), 6, 9) ? test : test.skip)(
+  testIf(kernelAtLeast(release(), 6, 9), 'needs Linux 6.9')(
     'a BPF token allows what was delegated, and an unknown name fails the start',
     async () => {
       const config = { 'security.bpffs.delegate_cmds': 'map_create, prog_load', 'security.bpffs.delegate_maps': 'hash,array' };

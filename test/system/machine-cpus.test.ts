@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, expect, jest, test } from '@jest/globals';
 import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { hostFlags, requireSameCpu } from '@incus/drivers/instance/qemu/hardware/cpu-flags.js';
@@ -27,6 +27,7 @@ import type { QemuHost } from '@incus/drivers/instance/qemu/host/qemu-host.js';
 import { listed } from '@incus/drivers/instance/qemu/options/qemu-options.js';
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { machinesAreUsable } from '../fixtures/machine.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 import { TWO_SOCKETS, twoSocketTree } from '../fixtures/two-sockets.js';
 import { until } from '../fixtures/until.js';
 
@@ -94,7 +95,7 @@ afterEach(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-(machinesAreUsable() ? describe : describe.skip)('the CPUs of a VM in a second QEMU', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the CPUs of a VM in a second QEMU', () => {
   test('a named model and a gap among the CPUs survive two migrations', async () => {
     const cpuModel = { baseline: 'kvm64', flags: ['avx', 'xsave', '-cx16'] };
     const first = await start(X86, specOf(X86, {}, { cpuModel }));
@@ -140,7 +141,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
   });
 
   const hasArm = spawnSync(ARM.program, ['--version']).error === undefined;
-  (hasArm ? test : test.skip)('on arm64 the CPUs survive a migration, and their number cannot change', async () => {
+  testIf(hasArm, 'needs qemu-system-aarch64')('on arm64 the CPUs survive a migration, and their number cannot change', async () => {
     const spec = specOf(ARM, { 'limits.cpu': '2' });
     const target = await migrate(ARM, spec, await start(ARM, spec));
     expect(await presentTopology(target)).toMatchObject({ cpus: 2, maxcpus: 2, model: 'max', flags: expect.arrayContaining(['sve']) });

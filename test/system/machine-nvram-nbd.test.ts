@@ -1,5 +1,5 @@
 /** UEFI variables and NBD on an empty machine, which runs only its firmware. Every request goes through the other member. */
-import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { type Client, programOf, stockClient70, type TestDaemon } from '../fixtures/daemon.js';
 import { machinesAreUsable } from '../fixtures/machine.js';
 import { startMembers } from '../fixtures/machine-members.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(180_000);
@@ -93,7 +94,7 @@ const diskServers = (): number =>
     .map((pid) => inspectProcess(Number(pid))?.argv ?? [])
     .filter((argv) => argv.some((word) => /(^|\/)qemu-nbd$/.test(word)) && argv.at(-1)?.startsWith(owner.dir)).length;
 
-(machinesAreUsable() ? describe : describe.skip)('an empty virtual machine', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('an empty virtual machine', () => {
   beforeAll(async () => {
     [entry, owner] = await startMembers('nbd');
     ok('create --empty --vm v1 --target m2 -d root,size=16MiB -c limits.memory=128MiB');

@@ -3,12 +3,13 @@ import { execFileSync } from 'node:child_process';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 
 /** A stock daemon and ours, and the stock client between them: instances go both ways, however the client wants it. */
 
-const withStock = stockDaemon() === undefined || stockClient() === undefined ? describe.skip : describe;
+const withStock = describeIf(stockDaemon() !== undefined && stockClient() !== undefined, 'needs stock Incus 6.0');
 const RSYNC_POOL = 'files';
 
 let ours: TestDaemon;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** Networks of a real daemon through the stock client, on real bridges whose names are this run's only. Needs root. */
@@ -156,7 +157,7 @@ describe('networks', () => {
   });
 });
 
-(stockDaemon() === undefined ? describe.skip : describe)('beside the stock daemon', () => {
+describeIf(stockDaemon() !== undefined, 'needs stock Incus 6.0')('beside the stock daemon', () => {
   let ours: TestDaemon;
   let stock: TestDaemon;
   beforeAll(async () => {

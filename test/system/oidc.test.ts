@@ -5,11 +5,12 @@ import { get } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { type CommandResult, type Flavour, stockClient, stockDaemon, TestDaemon } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
 import { type OidcServer, startOidcProvider } from '../fixtures/oidc-provider.js';
 import { RobotBrowser } from '../fixtures/robot-browser.js';
+import { describeIf } from '../fixtures/skip.js';
 
 /** People log in through a real provider: the same steps with our daemon and client and with the stock ones. */
 const possible = process.geteuid?.() === 0;
@@ -20,7 +21,7 @@ const programOf = (client: Flavour): string => (client === 'ours' ? join(import.
 
 jest.setTimeout(90_000);
 
-(possible ? describe : describe.skip).each(PAIRS)('single sign-on with the daemon: %s, and the client: %s', (flavour, program) => {
+describeIf(possible, 'needs root').each(PAIRS)('single sign-on with the daemon: %s, and the client: %s', (flavour, program) => {
   let daemon: TestDaemon;
   let provider: OidcServer;
   let conf: string;

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { type Client, stockClient, stockClient70, TestDaemon } from '../fixtures/daemon.js';
 import { freeClusterPort } from '../fixtures/free-port.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
@@ -161,7 +162,7 @@ describe.each(DAYS)('a day with the $client client, members: $members', ({ clien
     ok('operation', 'list', '--format', 'csv');
   });
 
-  (client === '7.0' ? test : test.skip)('what the client of 7.0 does in its own way', () => {
+  testIf(client === '7.0', 'runs with the 7.0 client only')('what the client of 7.0 does in its own way', () => {
     const target = members === 1 ? [] : ['--target', lines('list', 'web', '--format', 'csv', '--columns', 'L')[0]!];
     ok('storage', 'volume', 'create', 'pool', 'more', ...target);
     // The path becomes the device's name: the volume would cover the container's root.
@@ -197,7 +198,7 @@ describe.each(DAYS)('a day with the $client client, members: $members', ({ clien
     expect(note('web')).toBe('as delivered');
   });
 
-  (members === 1 ? test : test.skip)('the night: rows that are lost are made anew from the pool', () => {
+  testIf(members === 1, 'runs on a single server only')('the night: rows that are lost are made anew from the pool', () => {
     ok('stop', 'web', '--force');
     ok('admin', 'sql', 'global', "PRAGMA foreign_keys=ON; DELETE FROM instances WHERE name='web'");
     ok('admin', 'sql', 'global', "PRAGMA foreign_keys=ON; DELETE FROM storage_volumes WHERE name='web'");

@@ -4,19 +4,20 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { CompanyCertificate, PROXIED_HOST } from '../fixtures/company-certificate.js';
 import { type CommandResult, programOf, TestDaemon } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
 import { MockIssuer } from '../fixtures/mock-issuer.js';
 import { oidcConfig, type Provider, PROVIDERS } from '../fixtures/provider-shapes.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** The real daemon and client with a company's services: an issuer whose CA is in NODE_EXTRA_CA_CERTS, and receivers behind a proxy. */
 
 jest.setTimeout(90_000);
 
-(process.geteuid?.() === 0 ? describe : describe.skip)('outside services', () => {
+describeIf(process.geteuid?.() === 0, 'needs root')('outside services', () => {
   let company: CompanyCertificate;
   let issuer: MockIssuer;
   let daemon: TestDaemon;

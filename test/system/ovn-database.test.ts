@@ -2,11 +2,12 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { startOvnDaemon } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** The connection to a real northbound database: with TLS, and cut in the middle of changes. Needs root and Debian's packages of OVN. */
@@ -50,7 +51,7 @@ const relay = createServer((near) => {
 /** The relay is in this process, which must not wait for the client. */
 const run = (line: string): Promise<number> => daemon.incusInBackground(line.split(' '));
 
-(ovnMissing() === undefined ? describe : describe.skip)('the northbound database', () => {
+describeUnless(ovnMissing())('the northbound database', () => {
   beforeAll(async () => {
     stack = await OvnStack.start();
     await networkedBusyboxImage(stack.dir);

@@ -1,9 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 import { ROOT } from '../harness/root.js';
 
@@ -46,7 +47,7 @@ async function expectRepair(network: string): Promise<void> {
   await until(() => nb(`lr-policy-list ${router}`).includes('600'), 15_000, `the repair of ${network}`);
 }
 
-(ovnMissing() === undefined ? describe : describe.skip)('rows in OVN', () => {
+describeUnless(ovnMissing())('rows in OVN', () => {
   beforeAll(async () => {
     [stack, daemon] = await Promise.all([OvnStack.start(), TestDaemon.start({ name: 'ovn-owners' })]);
     ok(`config set network.ovn.northbound_connection=${stack.northbound} network.ovs.connection=${stack.openVSwitch}`);

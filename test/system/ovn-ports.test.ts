@@ -1,9 +1,10 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { launchOnOvn, startOvnDaemon, UPLINK } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** What the options of interfaces and uplinks do to packets in a real OVN. Needs root and Debian's packages of OVN. */
@@ -29,7 +30,7 @@ const hostReaches = (address: string): Promise<void> =>
 const column = (table: string, name: string): string => stack.nbctl('--bare', `--columns=${name}`, 'list', table).trim();
 const setA = (options: string): string => ok(`config device set a eth0 ${options}`);
 
-(ovnMissing() === undefined ? describe : describe.skip)('ports of OVN', () => {
+describeUnless(ovnMissing())('ports of OVN', () => {
   beforeAll(async () => {
     stack = await OvnStack.start();
     await networkedBusyboxImage(stack.dir);

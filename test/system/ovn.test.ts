@@ -1,13 +1,14 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { type Flavour, stockClient, stockDaemon, type TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { launchOnOvn, startOvnDaemon, UPLINK } from '../fixtures/ovn-daemon.js';
 import { ovnMissing, OvnStack } from '../fixtures/ovn-stack.js';
+import { describeUnless, testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** Networks of type `ovn` in a real OVN, of our daemon and of the stock one. Needs root and Debian's packages of OVN. */
@@ -150,7 +151,7 @@ const isReached = (namespace: string, address: string): boolean =>
 const missing = ovnMissing();
 const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
 
-(missing === undefined ? describe : describe.skip)(`OVN${missing === undefined ? '' : ` (${missing})`}`, () => {
+describeUnless(missing)('OVN', () => {
   beforeAll(async () => {
     images = mkdtempSync('/tmp/incus-ts-ovn-image-');
     [stack] = await Promise.all([OvnStack.start(), networkedBusyboxImage(images)]);
@@ -165,9 +166,12 @@ const hasStock = stockDaemon() !== undefined && stockClient() !== undefined;
     expect(stack.names()).toEqual([]);
   });
 
-  (process.env['INCUS_OVN_RECORD'] === '1' && hasStock ? test : test.skip)('the tour is recorded from the stock daemon', async () => {
-    writeFileSync(TRANSCRIPT, await tourOf('stock'));
-  });
+  testIf(process.env['INCUS_OVN_RECORD'] === '1' && hasStock, 'needs INCUS_OVN_RECORD=1 and stock Incus 6.0')(
+    'the tour is recorded from the stock daemon',
+    async () => {
+      writeFileSync(TRANSCRIPT, await tourOf('stock'));
+    },
+  );
 
   test('a network has a way to other deployments while a peer names their integration', async () => {
     const daemon = await startDaemon('ours');

@@ -6,8 +6,9 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 /** Debian's Prometheus beside three members on fake drivers, with the configuration of `deploy/`. */
@@ -100,7 +101,7 @@ async function startPrometheus(): Promise<void> {
   await until(answers, 30_000, 'Prometheus');
 }
 
-(hasPrometheus ? describe : describe.skip)('Prometheus', () => {
+describeIf(hasPrometheus, 'needs Prometheus')('Prometheus', () => {
   beforeAll(async () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-prometheus-'));
     members = await Promise.all(['one', 'two', 'three'].map((name) => TestDaemon.start({ flags: ['--fake'], name: `prometheus-${name}` })));
@@ -219,7 +220,7 @@ async function startPrometheus(): Promise<void> {
   }, 60_000);
 });
 
-(hasPrometheus ? describe : describe.skip)('promtool', () => {
+describeIf(hasPrometheus, 'needs Prometheus')('promtool', () => {
   test('has nothing to say about the rules, their tests and the configuration', () => {
     expect(promtool('check', 'rules', 'incus.rules.yml')).toMatchObject({ status: 0 });
     expect(promtool('test', 'rules', 'incus.rules.test.yml')).toMatchObject({ status: 0 });

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { text as allText } from 'node:stream/consumers';
 import { QUICK_COMMANDS } from '../../apps/incus/src/quick/runtime-choice.js';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeIf } from '../fixtures/skip.js';
 import { Terminal } from '../fixtures/terminal.js';
 import { until } from '../fixtures/until.js';
 
@@ -178,7 +179,7 @@ async function against(listener: RequestListener, line: string): Promise<Command
   }
 }
 
-(isBuilt ? describe : describe.skip)('commands without Node', () => {
+describeIf(isBuilt, 'needs a build with QuickJS')('commands without Node', () => {
   beforeAll(async () => {
     const start = (): Promise<TestDaemon> => TestDaemon.start({ flags: ['--fake'], name: 'quick' });
     daemon = await start();

@@ -3,6 +3,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { runSeed } from '../../tools/test/seed.mjs';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { until } from '../fixtures/until.js';
@@ -10,7 +11,7 @@ import { until } from '../fixtures/until.js';
 jest.setTimeout(600_000);
 
 const ROUNDS = Number(process.env['INCUS_KILL_ROUNDS'] ?? '12');
-const SEED = Number(process.env['INCUS_SEED'] ?? Date.now() % 100_000);
+const SEED = runSeed();
 /** Long enough to reach every step, short enough to hit each often. */
 const KILL_AFTER_MS_MAX = 900;
 

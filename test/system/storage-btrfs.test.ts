@@ -2,19 +2,20 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { SftpClient } from '@incus/client/sftp-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
 import { loopDevicesOf, whyNoBtrfs } from '../fixtures/btrfs.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { describeUnless } from '../fixtures/skip.js';
 
 /** Containers on btrfs pools, through the whole daemon: sizes, snapshots, copies, backups, a crash. Needs root and LXC. */
 
 jest.setTimeout(240_000);
 const reason = whyNoBtrfs();
-const onBtrfs = reason === undefined ? describe : describe.skip;
+const onBtrfs = describeUnless(reason);
 
 let work: string;
 let daemon: TestDaemon;
@@ -29,8 +30,6 @@ const subvolumes = (): string[] =>
     .split('\n')
     .flatMap((line) => line.split(' path ')[1] ?? [])
     .sort();
-
-if (reason !== undefined) test.skip(`containers on btrfs: ${reason}`, () => undefined);
 
 onBtrfs('containers on btrfs', () => {
   beforeAll(async () => {

@@ -2,9 +2,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, tru
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { refuseOrphans } from '../../apps/lxd-to-incus/src/host/orphans.js';
 import { OvnStack } from '../fixtures/ovn-stack.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 import { canUseOvn, ODD_TEXT, SOURCE_KINDS, type SourceKind, SourceServer } from '../fixtures/source-server.js';
 import { until } from '../fixtures/until.js';
 
@@ -27,7 +28,7 @@ const NONE: SourceKind = {
   libraries: '',
   ready: [],
 };
-const kinds = SOURCE_KINDS.length === 0 ? describe.skip.each : describe.each;
+const kinds = describeIf(SOURCE_KINDS.length > 0, 'needs LXD or stock Incus').each;
 
 kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) => {
   let server: SourceServer;
@@ -220,14 +221,17 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
     server.incus('delete', 'fresh');
   });
 
-  (canUseOvn(kind) ? test : test.skip)('networks of OVN keep their addresses, and nothing of the source is left there', async () => {
-    expect(inOvn()).toEqual(overlay);
-    const listed = (): string => server.incus('list', 'inner', '--format', 'csv', '--columns', '4');
-    await until(() => listed().includes('eth0'), 20_000, 'an address');
-    expect(listed()).toContain('10.108.9.3 ');
-    server.incus('exec', 'inner', '--', 'ping', '-c1', '-W5', '10.107.9.1');
-    expect(`${ovn?.nbctl('list', 'dhcp_options')}${ovn?.nbctl('list', 'dns')}`).not.toContain(`${kind.folder}_switch`);
-  });
+  testIf(canUseOvn(kind), 'needs OVN and a source that can use it')(
+    'networks of OVN keep their addresses, and nothing of the source is left there',
+    async () => {
+      expect(inOvn()).toEqual(overlay);
+      const listed = (): string => server.incus('list', 'inner', '--format', 'csv', '--columns', '4');
+      await until(() => listed().includes('eth0'), 20_000, 'an address');
+      expect(listed()).toContain('10.108.9.3 ');
+      server.incus('exec', 'inner', '--', 'ping', '-c1', '-W5', '10.107.9.1');
+      expect(`${ovn?.nbctl('list', 'dhcp_options')}${ovn?.nbctl('list', 'dns')}`).not.toContain(`${kind.folder}_switch`);
+    },
+  );
 
   test('a virtual machine starts with its disk and the boot entries of its firmware', () => {
     server.incus('start', 'machine');
@@ -277,7 +281,7 @@ kinds(SOURCE_KINDS.length === 0 ? [NONE] : SOURCE_KINDS)('from $name', (kind) =>
   });
 
   /** Stock Incus uses idmapped mounts, so a takeover has no owners to change. */
-  const withShiftedOwners = kind.name === 'LXD' ? test : test.skip;
+  const withShiftedOwners = testIf(kind.name === 'LXD', 'runs for LXD only');
 
   withShiftedOwners(
     'a file whose owner cannot change is found first, and the source is restored if it appears later',

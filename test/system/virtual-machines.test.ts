@@ -2,7 +2,7 @@
  * One small virtual machine, booted once and shared by all tests here. Under software emulation that takes half a minute of processor
  * time, so the tests go through its life in order.
  */
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import {
   copyFileSync,
   createReadStream,
@@ -36,6 +36,7 @@ import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
+import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 import { VncViewer } from '../fixtures/vnc-viewer.js';
 
@@ -54,7 +55,7 @@ const PROXY: ProxySpec = {
 };
 const forwards = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encoding: 'utf8' }).includes('dnat ip to 192.0.2.9:8080');
 
-(machinesAreUsable() ? describe : describe.skip)('virtual machines on QEMU', () => {
+describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('virtual machines on QEMU', () => {
   let base: string;
   let driver: QemuDriver;
   let spec: VmSpec;

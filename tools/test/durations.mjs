@@ -2,6 +2,9 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from './place.mjs';
+import { nameOf } from './select.mjs';
+
+/** @import { Task } from './select.mjs' */
 
 /** Every file that has run in this clone. */
 export const MEASURED = '.build/test-durations.json';
@@ -18,23 +21,36 @@ function write(file, entries) {
   writeFileSync(join(root, file), `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`);
 }
 
-const known = { ...read(RECORDED), ...read(MEASURED) };
+const recorded = read(RECORDED);
+const known = { ...recorded, ...read(MEASURED) };
 
-/** @param {string} file */
-export const durationOf = (file) => known[file] ?? 1;
+/** For a task that has no recorded time. @param {Task} task */
+const estimate = ({ suite }) => (suite.runsAlone ? 1200 : suite.tier === 'all' ? 120 : 1);
+
+/** @param {Task} task */
+export const durationOf = (task) => known[nameOf(task)] ?? estimate(task);
+
+/** The same on every host. A task that runs alone takes the place of three others. @param {Task} task */
+export const recordedDurationOf = (task) => (recorded[nameOf(task)] ?? estimate(task)) * (task.suite.runsAlone ? 3 : 1);
 
 /**
- * @param {Map<string, number>} durations Of this run.
+ * @param {Map<string, import('./results.mjs').Result>} results Of this run.
+ * @param {Task[]} tasks All that exist.
  * @param {{ record: boolean }} options
  */
-export function saveDurations(durations, { record }) {
-  const all = Object.entries({ ...known, ...Object.fromEntries(durations) }).filter(([file]) => existsSync(join(root, file)));
+export function saveDurations(results, tasks, { record }) {
+  /** @type {[string, number][]} */
+  const all = [];
+  for (const name of tasks.map(nameOf)) {
+    const seconds = results.get(name)?.seconds ?? known[name];
+    if (seconds !== undefined) all.push([name, seconds]);
+  }
   all.sort(([, a], [, b]) => b - a);
   write(MEASURED, all);
   if (!record) return;
   const long = all.filter(([, seconds]) => seconds >= LONG_SECONDS).sort(([a], [b]) => a.localeCompare(b));
   write(
     RECORDED,
-    long.map(([file, seconds]) => [file, Math.round(seconds)]),
+    long.map(([name, seconds]) => [name, Math.round(seconds)]),
   );
 }

@@ -1,46 +1,42 @@
-/** Finds test files and divides them among processes. Paths are relative to the root of the repository. */
-import { execFileSync } from 'node:child_process';
+/** Finds source files, with or without git. Paths are relative to the root of the repository. */
+import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { DIRECTORIES } from '../../jest.config.mjs';
 import { root } from './place.mjs';
 
-/** @param {string} project */
-export function testFilesOf(project) {
-  return (DIRECTORIES[project] ?? []).flatMap(testFilesBelow);
-}
+const NOT_SOURCE = /^(\.git|\.build|coverage)$|(^|\/)(node_modules|dist)$|\.tsbuildinfo$/;
 
-/** @type {(directory: string) => string[]} */
-function testFilesBelow(directory) {
-  return readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
-    const path = `${directory}/${entry.name}`;
-    if (entry.isDirectory()) return ['node_modules', 'dist'].includes(entry.name) ? [] : testFilesBelow(path);
-    return path.endsWith('.test.ts') ? [path] : [];
+/** @type {(directory?: string) => string[]} */
+export function sourceFiles(directory = '') {
+  const files = readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
+    if (NOT_SOURCE.test(path)) return [];
+    if (entry.isDirectory()) return sourceFiles(path);
+    return entry.isFile() ? [path] : [];
   });
+  return files.sort((a, b) => (a < b ? -1 : 1));
 }
 
-/** The test files that have uncommitted changes, or whose source file has (`x.test.ts` for `x.ts`). */
-export function testFilesOfChanges() {
-  /** @param {string[]} args */
-  const git = (...args) => execFileSync('git', [...args, '-z', '--', 'apps', 'libs', 'tools'], { cwd: root, encoding: 'utf8' }).split('\0');
-  const changed = [...git('diff', 'HEAD', '--name-only'), ...git('ls-files', '--others', '--exclude-standard')];
-  const tests = new Set(changed.map((file) => file.replace(/(\.test)?\.(ts|mjs)$/, '.test.ts')));
-  return [...tests].filter((file) => file.endsWith('.test.ts') && existsSync(join(root, file)));
+/** @type {(file: string, starts?: readonly string[]) => boolean} */
+export const isAmong = (file, starts = []) => starts.some((start) => file.startsWith(start));
+
+export const isClone = () => existsSync(join(root, '.git'));
+
+/** @param {string[]} args */
+function git(...args) {
+  const { status, stdout, stderr, error } = spawnSync('git', args, { cwd: root, encoding: 'utf8' });
+  if (status !== 0) throw new Error(`Could not find the changed files: ${error?.message ?? stderr.trim()}`);
+  return stdout;
 }
 
 /**
- * @param {string[]} files
- * @param {number} count
- * @param {(file: string) => number} durationOf
- * @returns {string[][]} At most `count` groups of about the same duration, the one with the longest file first.
+ * The files that were changed, added or removed since HEAD branched off a commit, whether committed or not.
+ * @param {string} [since] Default: the upstream branch, or HEAD if there is none.
  */
-export function divide(files, count, durationOf) {
-  const groups = Array.from({ length: Math.min(count, files.length) }, () => ({ files: /** @type {string[]} */ ([]), seconds: 0 }));
-  for (const file of files.toSorted((a, b) => durationOf(b) - durationOf(a))) {
-    const shortest = groups.reduce((best, group) => (group.seconds < best.seconds ? group : best));
-    shortest.files.push(file);
-    // A file never counts as nothing, or all that take no time would join one group.
-    shortest.seconds += Math.max(durationOf(file), 0.1);
-  }
-  return groups.map((group) => group.files);
+export function changedFiles(since) {
+  if (!isClone()) throw new Error('Could not find the changed files: this directory is not a git clone');
+  const hasUpstream = () => spawnSync('git', ['rev-parse', '@{upstream}'], { cwd: root }).status === 0;
+  const base = git('merge-base', '--end-of-options', since ?? (hasUpstream() ? '@{upstream}' : 'HEAD'), 'HEAD').trim();
+  const lists = git('diff', '--name-only', '--no-renames', '-z', base) + git('ls-files', '--others', '--exclude-standard', '-z');
+  return lists.split('\0').filter((file) => file !== '');
 }

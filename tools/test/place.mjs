@@ -4,7 +4,7 @@ import { isDebian, isRoot } from '../debian.mjs';
 
 export const root = join(import.meta.dirname, '../..');
 /** Images and stock programs, kept from one run to the next. */
-export const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
+export const cache = process.env.INCUS_TEST_CACHE ?? (isRoot() ? '/var/cache/incus-ts-tests' : join(root, '.build/test-cache'));
 export const isDebianRoot = isRoot() && isDebian();
-/** The stages that repeat the VM tests on a newer QEMU, with the Debian suite that has that version. */
+/** The suites that repeat the VM tests on a newer QEMU, with the Debian suite that has that version. */
 export const NEWER_QEMU = { 'qemu-10': 'trixie', 'qemu-11': 'forky' };

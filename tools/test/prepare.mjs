@@ -7,21 +7,17 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import {
   backupServers,
-  BUILD_PACKAGES,
-  CEPH_PACKAGES,
   ensurePackages,
   ensureSubordinateIds,
   isDebian,
   newerQemu,
-  RUN_PACKAGES,
   stockClient70,
   stockIncus,
   stockLxd,
-  TEST_PACKAGES,
-  VIRTUAL_MACHINE_PACKAGES,
 } from '../debian.mjs';
 import { fetchRestic, isNewEnough, RESTIC, RESTIC_MIN } from '../restic.mjs';
 import { cache, isDebianRoot, NEWER_QEMU, root } from './place.mjs';
+import { PREPARATIONS } from './preparations.mjs';
 
 /**
  * @typedef {object} Prepared
@@ -36,20 +32,16 @@ function make(...script) {
   return spawnSync(process.execPath, script, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] }).status === 0;
 }
 
-/** @type {Record<string, () => Prepared | void>} */
+/** What a step does after its packages are installed. @type {Record<string, () => Prepared | void>} */
 const STEPS = {
-  compilers() {
-    if (isDebianRoot) ensurePackages(BUILD_PACKAGES, say);
-  },
   'npm packages'() {
     if (existsSync(join(root, 'node_modules/jest'))) return;
     // node-gyp compiles one file at a time unless JOBS is set.
     const env = { JOBS: 'max', ...process.env };
     execFileSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: root, env, stdio: ['ignore', 2, 2] });
   },
-  'Debian packages'() {
+  'container packages'() {
     if (!isDebianRoot) return;
-    ensurePackages([...RUN_PACKAGES, ...VIRTUAL_MACHINE_PACKAGES, ...TEST_PACKAGES, ...CEPH_PACKAGES], say);
     ensureSubordinateIds(say);
     // Before an image is made, which would create it for root only: unprivileged containers run the stock programs in it.
     mkdirSync(cache, { recursive: true });
@@ -84,6 +76,9 @@ const STEPS = {
   'Debian hosts'() {
     for (const release of (process.env.INCUS_TEST_RELEASES ?? 'bookworm').split(',')) make('test/installed/base.mjs', release);
   },
+  'Debian 13 host'() {
+    make('test/installed/base.mjs', 'trixie');
+  },
   'released packages'() {
     make('test/installed/released.mjs');
   },
@@ -91,7 +86,6 @@ const STEPS = {
     make('test/fixtures/released-daemon.mjs');
   },
   'other QEMUs'() {
-    ensurePackages(['qemu-system-arm', 'qemu-efi-aarch64'], say);
     for (const [name, suite] of Object.entries(NEWER_QEMU))
       if (newerQemu(cache, suite, say) === undefined) throw new Error(`Debian ${suite} has no QEMU for this host, which ${name} needs`);
     make('tools/virtual-machine-image.mjs', '--arm64');
@@ -108,6 +102,7 @@ const STEPS = {
   },
 };
 
-const step = STEPS[process.argv[2] ?? ''];
-if (step === undefined) throw new Error(`Name one of these steps: ${Object.keys(STEPS).join(', ')}`);
-console.log(JSON.stringify(step() ?? {}));
+const step = PREPARATIONS.find(({ name }) => name === process.argv[2]);
+if (step === undefined) throw new Error(`Name one of these steps: ${PREPARATIONS.map(({ name }) => name).join(', ')}`);
+if (isDebianRoot && step.installs !== undefined) ensurePackages(step.installs, say);
+console.log(JSON.stringify(STEPS[step.name]?.() ?? {}));

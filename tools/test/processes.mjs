@@ -1,10 +1,16 @@
 /** Starts the processes of a test run. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
+import { DIRECTORIES } from '../../jest.config.mjs';
+import { isAmong } from './files.mjs';
+import { Leftovers } from './leftovers.mjs';
 import { root } from './place.mjs';
+import { failure, resultOfReport } from './results.mjs';
+
+/** @import { Result } from './results.mjs' */
 
 /** Gives a process its own network and mount namespaces: tests do not disturb each other, and nothing they send leaves the host. */
 const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh', 'tools/own-network.sh'];
@@ -12,39 +18,50 @@ const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh
 const EXIT_MS = 60_000;
 const JEST_NOISE = /^(Running \w+ projects?|Ran all test suites|Test results written to|Snapshots).*\n/gm;
 
-/**
- * @typedef {object} JestResult
- * @property {number} passed
- * @property {number} failed
- * @property {number} skipped
- * @property {string[]} failedFiles
- * @property {[string, number][]} durations
- * @property {boolean} wasStuck
- */
+/** @type {Set<Leftovers>} */
+const running = new Set();
 
-/**
- * @param {string[]} command
- * @param {NodeJS.ProcessEnv} env
- * @param {'pipe' | 'ignore'} stdout
- */
-function start([program = '', ...args], env, stdout) {
-  const child = spawn(program, args, { cwd: root, stdio: ['ignore', stdout, 'pipe'], env });
-  for (const stream of [child.stdout, child.stderr])
-    stream?.setEncoding('utf8').on('data', (text) => process.stderr.write(String(text).replace(JEST_NOISE, '')));
-  const ended = once(child, 'close').then(([status, signal]) => ({
-    succeeded: status === 0,
-    reason: String(signal ?? `exit status ${status}`),
-  }));
-  return { child, ended };
+/** Root in an unprivileged Docker container cannot. */
+export const canMakeNamespaces = () => spawnSync('unshare', ['--net', '--mount', 'true']).status === 0;
+
+/** Kills the running tests and what they started. A preparation is left to end by itself, because it may be installing packages. */
+export function killTests() {
+  for (const leftovers of running) leftovers.killNow();
 }
 
 /**
  * @param {string[]} command
- * @param {NodeJS.ProcessEnv} env
- * @returns Whether it succeeded.
+ * @param {{ env: NodeJS.ProcessEnv, stdout: 'pipe' | 'ignore', isStuck?: () => boolean }} options
  */
-export async function runCheck(command, env) {
-  return (await start(command, env, 'pipe').ended).succeeded;
+async function run([program = '', ...args], { env, stdout, isStuck }) {
+  const leftovers = new Leftovers();
+  running.add(leftovers);
+  const child = spawn(program, args, { cwd: root, stdio: ['ignore', stdout, 'pipe'], env: { ...env, ...leftovers.environment } });
+  const closed = new Promise((resolve) => child.once('close', resolve));
+  for (const stream of [child.stdout, child.stderr])
+    stream?.setEncoding('utf8').on('data', (text) => process.stderr.write(String(text).replace(JEST_NOISE, '')));
+  let tail = '';
+  child.stdout?.on('data', (text) => (tail = `${tail}${text}`.slice(-200)));
+  const watch = setInterval(() => (isStuck?.() ? child.kill('SIGKILL') : leftovers.watch(child.pid)), 1_000);
+  const [status, signal] = await once(child, 'exit').finally(() => clearInterval(watch));
+  const leftRunning = [...(child.killed ? ['jest, which did not exit after its tests'] : []), ...(await leftovers.kill())];
+  running.delete(leftovers);
+  await closed;
+  return { problem: status === 0 || child.killed ? undefined : String(signal ?? `exit status ${status}`), tail, leftRunning };
+}
+
+/**
+ * A command counts as one test, unless it ends with the line `N passed, N failed`.
+ * @param {string[]} command
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {Promise<Result>}
+ */
+export async function runCommand(command, env) {
+  const started = Date.now();
+  const { problem, tail, leftRunning } = await run(command, { env, stdout: 'pipe' });
+  const failed = problem === undefined ? [] : [problem];
+  const passed = Number(/(\d+) passed, \d+ failed\s*$/.exec(tail)?.[1] ?? 1 - failed.length);
+  return { passed, failed, skipped: [], leftRunning, seconds: (Date.now() - started) / 1000 };
 }
 
 /**
@@ -59,37 +76,31 @@ export async function runPreparation(step, env) {
 }
 
 /**
- * @param {{ projects: string[], files: string[], env: NodeJS.ProcessEnv, ownNetwork: boolean }} what
- * @returns {Promise<JestResult>}
+ * @param {{ files: string[], env: NodeJS.ProcessEnv, ownNetwork: boolean }} what
+ * @returns {Promise<Result[]>} One for each file, in their order.
  */
-export async function runJest({ projects, files, env, ownNetwork }) {
+export async function runJest({ files, env, ownNetwork }) {
   const directory = mkdtempSync(join(tmpdir(), 'incus-ts-report-'));
-  const report = join(directory, 'report.json');
-  const options = ['--verbose=false', '--runInBand', '--json', `--outputFile=${report}`];
+  const output = join(directory, 'report.json');
+  const projects = Object.keys(DIRECTORIES).filter((project) => files.some((file) => isAmong(file, DIRECTORIES[project])));
+  const options = ['--verbose=false', '--runInBand', '--json', `--outputFile=${output}`];
   const jest = [process.execPath, 'node_modules/jest/bin/jest.js', '--selectProjects', ...projects, ...options];
-  const { child, ended } = start([...(ownNetwork ? OWN_NETWORK : []), ...jest, '--runTestsByPath', ...files], env, 'ignore');
-  let wasStuck = false;
-  const watch = setInterval(() => {
-    if (!existsSync(report) || Date.now() - statSync(report).mtimeMs < EXIT_MS) return;
-    wasStuck = true;
-    child.kill('SIGKILL');
-  }, 5_000);
-  const { succeeded, reason } = await ended;
-  clearInterval(watch);
-  /** @type {import('@jest/test-result').FormattedTestResults | undefined} */
-  const result = existsSync(report) ? JSON.parse(readFileSync(report, 'utf8')) : undefined;
+  const { problem, leftRunning } = await run([...(ownNetwork ? OWN_NETWORK : []), ...jest, '--runTestsByPath', ...files], {
+    env,
+    stdout: 'ignore',
+    isStuck: () => existsSync(output) && Date.now() - statSync(output).mtimeMs > EXIT_MS,
+  });
+  /** @type {import('@jest/test-result').FormattedTestResults['testResults']} */
+  const reports = existsSync(output) ? JSON.parse(readFileSync(output, 'utf8')).testResults : [];
   rmSync(directory, { recursive: true });
-  if (result === undefined) {
-    console.error(`FAIL jest ended without a report (${reason}): ${files.length === 1 ? files[0] : `${files.length} files`}`);
-    return { passed: 0, failed: 1, skipped: 0, failedFiles: [], durations: [], wasStuck };
-  }
-  const failed = result.numFailedTests + result.numRuntimeErrorTestSuites;
-  return {
-    passed: result.numPassedTests,
-    failed: failed === 0 && !succeeded && !wasStuck ? 1 : failed,
-    skipped: result.numPendingTests,
-    failedFiles: result.testResults.filter(({ status }) => status === 'failed').map(({ name }) => relative(root, name)),
-    durations: result.testResults.map(({ name, startTime, endTime }) => [relative(root, name), (endTime - startTime) / 1000]),
-    wasStuck,
-  };
+  const results = files.map((file) => {
+    const report = reports.find(({ name }) => relative(root, name) === file);
+    return report === undefined ? failure(`jest ended without a report (${problem ?? 'exit status 0'})`) : resultOfReport(report);
+  });
+  const [first] = results;
+  const shared = files.length > 1 ? ` (this file, or one of ${files.length - 1} others in its process)` : '';
+  if (first !== undefined) first.leftRunning = leftRunning.map((command) => `${command}${shared}`);
+  if (problem !== undefined && results.every(({ failed }) => failed.length === 0))
+    first?.failed.push(`jest ended with ${problem}${shared}`);
+  return results;
 }

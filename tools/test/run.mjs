@@ -1,15 +1,22 @@
-/** One run of `npm test`: turns stages into jobs and counts their results. */
+/** One run of the tests: turns tasks into jobs and collects their results. */
 import { basename } from 'node:path';
-import { durationOf, MEASURED } from './durations.mjs';
-import { divide, testFilesOf, testFilesOfChanges } from './files.mjs';
-import { LANES } from './lanes.mjs';
+import { durationOf } from './durations.mjs';
+import { LANES, runInLanes } from './lanes.mjs';
 import { cache, isDebianRoot } from './place.mjs';
-import { runCheck, runJest, runPreparation } from './processes.mjs';
+import { canMakeNamespaces, runCommand, runJest, runPreparation } from './processes.mjs';
+import { failure } from './results.mjs';
+import { divide, isBuild, nameOf, needsOf, preparationsFor } from './select.mjs';
 
-/** @typedef {import('./stages.mjs').Stage} Stage */
-/** @typedef {import('./processes.mjs').JestResult} JestResult */
+/**
+ * @import { Journal } from './journal.mjs'
+ * @import { Job } from './lanes.mjs'
+ * @import { Preparation } from './preparations.mjs'
+ * @import { Result } from './results.mjs'
+ * @import { Task } from './select.mjs'
+ * @import { Suite, Tier } from './suites.mjs'
+ */
 
-/** More failed processes than this are not chance, and repeating them would take long. */
+/** More failed files than this are not chance, and repeating them would take long. */
 const MAX_REPEATED = 4;
 /**
  * Tests start thousands of short programs. Node would read the host's extra certificates at each start, which no test needs, and the
@@ -18,137 +25,138 @@ const MAX_REPEATED = 4;
 const FASTER_STARTS = { NODE_EXTRA_CA_CERTS: undefined, GOGC: '400' };
 
 export class TestRun {
-  passed = 0;
-  failed = 0;
-  /** Seconds by test file. @type {Map<string, number>} */
-  durations = new Map();
+  /** By the name of the task. @type {Map<string, Result>} */
+  results = new Map();
+  /** What this host cannot test. @type {string[]} */
+  unavailable = [];
+  resumed = 0;
 
-  #match;
-  #fast;
-  #started = Date.now();
+  #tasks;
+  #tier;
+  #journal;
+  #ownsHost = isDebianRoot && canMakeNamespaces();
   /** @type {NodeJS.ProcessEnv} */
-  #env = { ...process.env, INCUS_TEST_CACHE: cache, FORCE_COLOR: process.stderr.isTTY ? '1' : '0' };
-  /** @type {Map<string, string[]>} */
-  #filesByStage = new Map();
-  /** @type {Map<string, number>} */
-  #skippedByStage = new Map();
-  /** @type {{ stage: Stage, result: JestResult }[]} */
-  #toRepeat = [];
-  /** What the summary lists. @type {Record<'times' | 'notRun' | 'unsteady' | 'stuck', string[]>} */
-  #notes = { times: [], notRun: [], unsteady: [], stuck: [] };
+  #env;
+  /** The build and the preparations that have failed, or could not start. @type {Set<string>} */
+  #broken = new Set();
 
-  /** @param {{ match: string, fast: boolean }} options */
-  constructor({ match, fast }) {
-    this.#match = match;
-    this.#fast = fast;
+  /** @param {Task[]} tasks @param {Tier} tier @param {Journal} journal */
+  constructor(tasks, tier, journal) {
+    this.#tasks = tasks;
+    this.#tier = tier;
+    this.#journal = journal;
+    this.#env = {
+      ...process.env,
+      INCUS_TEST_CACHE: cache,
+      INCUS_TEST_SEED: String(journal.seed),
+      FORCE_COLOR: process.stderr.isTTY ? '1' : '0',
+    };
+    for (const task of tasks) {
+      const earlier = isBuild(task) ? undefined : journal.resultOf(task);
+      if (earlier !== undefined) {
+        this.results.set(nameOf(task), earlier);
+        this.resumed++;
+      } else if (task.suite.needsRoot && !this.#ownsHost)
+        this.results.set(nameOf(task), { passed: 0, failed: [], skipped: ['all tests (needs root with namespaces, on Debian or Ubuntu)'] });
+    }
+    this.preparations = preparationsFor([...this.#pending(), ...this.#toRepeat()], tier);
   }
 
-  /**
-   * @param {Stage} stage
-   * @returns {import('./lanes.mjs').Job[]}
-   */
-  jobsOf(stage) {
-    const { name, needs, command } = stage;
-    if (stage.needsRoot && !isDebianRoot) {
-      this.#notes.notRun.push(`${name} (needs root on Debian)`);
-      return [];
+  async run() {
+    const pending = this.#pending();
+    const suites = [...new Set(pending.map(({ suite }) => suite))];
+    /** @type {(suite: Suite) => Job[]} */
+    const jobsOf = (suite) => {
+      const tasks = pending.filter((task) => task.suite === suite);
+      const needs = needsOf(suite, this.#tier);
+      const groups = divide(tasks, suite.sharesProcesses ? LANES : tasks.length, durationOf);
+      return groups.map((group) => ({ stage: suite.name, needs, run: () => this.#test(suite, group) }));
+    };
+    const preparing = this.preparations.map((step) => ({ ...step, stage: step.name, isUrgent: true, run: () => this.#prepare(step) }));
+    await runInLanes([...preparing, ...suites.filter(({ runsAlone }) => !runsAlone).flatMap(jobsOf)], this.#stageEnded);
+    await this.#repeatFailedHostTests();
+    for (const suite of suites.filter(({ runsAlone }) => runsAlone)) await runInLanes(jobsOf(suite), this.#stageEnded);
+  }
+
+  #pending() {
+    return this.#tasks.filter((task) => !this.results.has(nameOf(task)));
+  }
+
+  #toRepeat() {
+    const failed = this.#tasks.filter((task) => {
+      const result = this.results.get(nameOf(task));
+      return task.suite.usesHost && result !== undefined && result.failed.length > 0 && !result.wasRepeated;
+    });
+    return failed.length <= MAX_REPEATED ? failed : [];
+  }
+
+  /** See docs/decisions/0016-unsteady-tests.md. */
+  async #repeatFailedHostTests() {
+    for (const task of this.#toRepeat()) {
+      console.log(`Once more, alone and with the same seed: ${nameOf(task)}`);
+      const { failed = [] } = this.results.get(nameOf(task)) ?? {};
+      await this.#test(task.suite, [task], (result) => {
+        // A test that is skipped the second time has not passed.
+        const stillFailed = [...result.failed, ...failed.filter((name) => result.skipped.some((line) => line.startsWith(`${name} (`)))];
+        return { ...result, failed: stillFailed, flaky: stillFailed.length === 0 ? failed : [], wasRepeated: true };
+      });
     }
-    if (stage.isPreparation) return [{ stage: name, needs, isUrgent: true, run: () => this.#prepare(name) }];
-    if (command !== undefined) return [{ stage: name, needs, run: () => this.#check(command) }];
-    const all = this.#fast && stage.fast ? testFilesOfChanges() : (stage.files ?? stage.projects?.flatMap(testFilesOf) ?? []);
-    const files = all.filter((file) => file.includes(this.#match));
-    this.#filesByStage.set(name, files);
-    const groups = divide(files, stage.sharesProcesses ? LANES : files.length, durationOf);
-    return groups.map((group) => ({ stage: name, needs, run: () => this.#test(stage, group) }));
   }
 
   /** @type {(stage: string, seconds: number) => void} */
-  stageEnded = (stage, seconds) => {
-    const files = this.#filesByStage.get(stage);
-    // A preparation that had nothing to do.
-    if (files === undefined && seconds < 1) return;
-    const longest = [...this.durations]
-      .filter(([file, took]) => took >= 10 && files?.includes(file))
-      .sort(([, a], [, b]) => b - a)
+  #stageEnded = (stage, seconds) => {
+    if (seconds < 1) return;
+    const longest = this.#tasks
+      .filter(({ suite, file }) => suite.name === stage && file !== undefined)
+      .map((task) => ({ name: basename(task.file ?? '', '.test.ts'), took: this.results.get(nameOf(task))?.seconds ?? 0 }))
+      .filter(({ took }) => took >= 10)
+      .sort((a, b) => b.took - a.took)
       .slice(0, 8)
-      .map(([file, took]) => `${basename(file, '.test.ts')} ${took.toFixed(0)} s`);
-    this.#notes.times.push(`${stage} ${seconds.toFixed(0)} s`);
+      .map(({ name, took }) => `${name} ${took.toFixed(0)} s`);
     console.log(`-- ${stage}: ${seconds.toFixed(1)} s${longest.length === 0 ? '' : `; longest: ${longest.join(', ')}`}\n`);
   };
 
-  /** A file that failed beside others runs once more alone, and the summary names it. See docs/decisions/0016-unsteady-tests.md. */
-  async repeatFailedFiles() {
-    for (const { stage, result } of this.#toRepeat) {
-      const isUnsteady = this.#toRepeat.length <= MAX_REPEATED && (await this.#passAlone(stage, result.failedFiles));
-      if (isUnsteady) this.#notes.unsteady.push(...result.failedFiles);
-      this[isUnsteady ? 'passed' : 'failed'] += result.failed;
+  /** @param {string} name @param {string[]} needs */
+  #isBlocked(name, needs) {
+    const cause = needs.find((need) => this.#broken.has(need));
+    if (cause === undefined) return false;
+    this.#broken.add(name);
+    this.results.set(name, failure(`not run, because it needs "${cause}"`));
+    return true;
+  }
+
+  /** @param {Preparation} step */
+  async #prepare({ name, needs }) {
+    if (this.#isBlocked(name, needs)) return;
+    const prepared = await runPreparation(name, this.#env);
+    if (prepared === undefined) {
+      this.#broken.add(name);
+      this.results.set(name, failure('the preparation failed'));
     }
-  }
-
-  summary() {
-    const { times, notRun, unsteady, stuck } = this.#notes;
-    const skipped = [...this.#skippedByStage].map(([stage, count]) => `${count} ${stage} tests that this host is not equipped for`);
-    /** @type {(title: string, items: string[]) => string[]} */
-    const line = (title, items) => (items.length === 0 ? [] : [`${title}: ${items.join(', ')}`]);
-    return [
-      ...line('Stages, which overlap', times),
-      `Total: ${((Date.now() - this.#started) / 60_000).toFixed(1)} min; the time of each test file is in ${MEASURED}`,
-      ...line('Not run', [...notRun, ...skipped]),
-      ...line('Flaky, passed only when repeated alone', unsteady),
-      ...line('Killed because they did not exit after their tests', stuck),
-      `${this.passed} passed, ${this.failed} failed`,
-    ].join('\n');
-  }
-
-  /** @param {string} step */
-  async #prepare(step) {
-    const prepared = await runPreparation(step, this.#env);
-    if (prepared === undefined) throw new Error(`Failed to prepare: ${step}`);
-    Object.assign(this.#env, prepared.environment);
-    this.#notes.notRun.push(...(prepared.unavailable ?? []));
-  }
-
-  /** @param {string[]} command */
-  async #check(command) {
-    const succeeded = await runCheck(command, this.#env);
-    this[succeeded ? 'passed' : 'failed']++;
+    Object.assign(this.#env, prepared?.environment);
+    this.unavailable.push(...(prepared?.unavailable ?? []));
   }
 
   /**
-   * @param {Stage} stage
-   * @param {string[]} files
+   * @param {Suite} suite
+   * @param {Task[]} tasks
+   * @param {(result: Result) => Result} amend
    */
-  async #test(stage, files) {
-    const result = await this.#jest(stage, files);
-    this.passed += result.passed;
-    if (!this.#fast && result.failedFiles.length > 0) this.#toRepeat.push({ stage, result });
-    else this.failed += result.failed;
-    if (result.skipped > 0) this.#skippedByStage.set(stage.name, (this.#skippedByStage.get(stage.name) ?? 0) + result.skipped);
-    for (const [file, seconds] of result.durations) this.durations.set(file, seconds);
+  async #test(suite, tasks, amend = (result) => result) {
+    if (this.#isBlocked(suite.name, needsOf(suite, this.#tier))) return;
+    const results = await this.#execute(suite, tasks);
+    /** @type {[Task, Result][]} */
+    const ended = tasks.map((task, index) => [task, amend(results[index] ?? failure('no result'))]);
+    for (const [task, result] of ended) this.results.set(nameOf(task), result);
+    if (suite.name === 'build' && results.some(({ failed }) => failed.length > 0)) this.#broken.add(suite.name);
+    this.#journal.record(ended);
   }
 
-  /**
-   * @param {Stage} stage
-   * @param {string[]} files
-   */
-  async #passAlone(stage, files) {
-    console.log(`Once more, alone: ${files.join(', ')}`);
-    return (await this.#jest(stage, files)).failed === 0;
-  }
-
-  /**
-   * @param {Stage} stage
-   * @param {string[]} files
-   */
-  async #jest({ name, projects = [], path, environment }, files) {
-    const env = {
-      ...this.#env,
-      ...FASTER_STARTS,
-      ...environment,
-      ...(path === undefined ? {} : { PATH: `${path()}:${this.#env.PATH}` }),
-    };
-    const result = await runJest({ projects, files, env, ownNetwork: !this.#fast && isDebianRoot });
-    if (result.wasStuck) this.#notes.stuck.push(files.length === 1 ? files.join() : `${files.length} files of ${name}`);
-    return result;
+  /** @param {Suite} suite @param {Task[]} tasks */
+  async #execute({ command, environment, path }, tasks) {
+    const env = { ...this.#env, ...environment, ...(path === undefined ? {} : { PATH: `${path()}:${this.#env.PATH}` }) };
+    if (command !== undefined) return [await runCommand(command, env)];
+    const files = tasks.flatMap(({ file }) => file ?? []);
+    return runJest({ files, env: { ...env, ...FASTER_STARTS }, ownNetwork: this.#tier !== 'check' && this.#ownsHost });
   }
 }

@@ -1,29 +1,77 @@
 import { describe, expect, test } from '@jest/globals';
-import { divide, testFilesOf } from './files.mjs';
+import { BUILD_PACKAGES, RUN_PACKAGES } from '../debian.mjs';
+import { problemsOfSuites } from './check-suites.mjs';
+import { recordedDurationOf } from './durations.mjs';
+import { sourceFiles } from './files.mjs';
 import { type Job, LANES, runInLanes } from './lanes.mjs';
-import { selectStages, STAGES } from './stages.mjs';
+import { readOptions } from './options.mjs';
+import { PREPARATIONS } from './preparations.mjs';
+import { allTasks, type Choice, divide, isBuild, nameOf, needsOf, preparationsFor, selectTasks, shardOf } from './select.mjs';
+import { SUITES } from './suites.mjs';
 
-const selected = (choice: Parameters<typeof selectStages>[0]): string[] => selectStages(choice).map(({ name }) => name);
+const files = sourceFiles();
+const tasks = allTasks(files);
+const selected = (choice: Choice): string[] => [...new Set(selectTasks(tasks, choice).map(({ suite }) => suite.name))];
+const prepared = (choice: Choice) => preparationsFor(selectTasks(tasks, choice), choice.tier);
 
-describe('stages', () => {
-  test('need only stages that exist', () => {
-    const names = STAGES.map(({ name }) => name);
-    expect(STAGES.flatMap(({ needs }) => needs).filter((name) => !names.includes(name))).toEqual([]);
+describe('suites', () => {
+  test('need only suites and preparations that exist', () => {
+    const names = [...SUITES, ...PREPARATIONS].map(({ name }) => name);
+    const needs = [...SUITES.flatMap((suite) => needsOf(suite, 'all')), ...PREPARATIONS.flatMap((step) => step.needs)];
+    expect(needs.filter((name) => !names.includes(name))).toEqual([]);
   });
 
-  test('name only test files that exist', () => {
-    for (const { files = [], projects = [] } of STAGES) expect(projects.flatMap(testFilesOf)).toEqual(expect.arrayContaining(files));
+  test('name only files that exist', () => {
+    expect(problemsOfSuites(files)).toEqual([]);
+    expect(problemsOfSuites(files.filter((file) => file !== 'test/release/acme.test.ts'))).toEqual([expect.stringContaining('matches no')]);
   });
+
+  test.each(['test/new/a.test.ts', 'test/release/new.test.ts', 'apps/console/a.test.tsx', 'libs/a.spec.ts', 'test/storage/new.sh'])(
+    'fail the check when none runs %s',
+    (file) => expect(problemsOfSuites([...files, file])).toEqual([expect.stringContaining(`No suite runs ${file}`)]),
+  );
 
   test('bring the preparations they need, but no other checks or tests', () => {
-    const stages = selected({ only: ['simulation'], fast: false, isRoot: true });
-    expect(stages).toEqual(['compilers', 'npm packages', 'Debian packages', 'simulation']);
+    const choice: Choice = { tier: 'test', only: ['simulation'] };
+    expect(selected(choice)).toEqual(['simulation']);
+    expect(prepared(choice).map(({ name }) => name)).toEqual(['compilers', 'npm packages', 'container packages']);
   });
 
-  test('that need root bring no preparations without it', () => {
-    expect(selected({ only: ['system'], fast: false, isRoot: false })).toEqual(['system']);
+  test('of npm test install what the quickstart installs, and no more', () => {
+    expect(prepared({ tier: 'test' }).filter(({ asQuickstart }) => !asQuickstart)).toEqual([]);
+    expect(prepared({ tier: 'test' }).flatMap(({ installs = [] }) => installs)).toEqual([...BUILD_PACKAGES, ...RUN_PACKAGES]);
+  });
+
+  test('of CI run every test file outside test/release', () => {
+    const inCi = selectTasks(tasks, { tier: 'ci' }).flatMap(({ file }) => file ?? []);
+    expect(inCi.sort()).toEqual(files.filter((file) => file.endsWith('.test.ts') && !file.startsWith('test/release/')).sort());
+  });
+
+  test('are chosen by their changed sources', () => {
+    const slow = (...changed: string[]): string[] =>
+      selected({ tier: 'all', changed }).filter((name) => !selected({ tier: 'ci' }).includes(name));
+    expect(slow('libs/drivers/src/network/registry.ts')).toEqual(['release/networks', 'guest/networks']);
+    expect(slow('libs/drivers/src/network/registry.test.ts', 'test/release/acme.test.ts')).toEqual(['release/acme']);
+    expect(selected({ tier: 'all', changed: ['apps/incusd/src/main.ts'] })).toEqual(selected({ tier: 'ci' }));
+    expect(selected({ tier: 'all', changed: [] })).toEqual([]);
   });
 });
+
+test.each([1, 2, 7])('%i shards each build, and together run every other task once', (count) => {
+  const shards = Array.from({ length: count }, (_, at) => shardOf(tasks, { index: at + 1, count }, recordedDurationOf));
+  const others = (some: typeof tasks): string[] => some.flatMap((task) => (isBuild(task) ? [] : nameOf(task))).sort();
+  for (const shard of shards) expect(shard.map(nameOf)).toContain('build');
+  expect(others(shards.flat())).toEqual(others(tasks));
+  expect(new Set(tasks.map(nameOf)).size).toBe(tasks.length);
+});
+
+test.each([
+  ['--shard 0/2', 'Invalid shard'],
+  ['--shard 3/2', 'Invalid shard'],
+  ['--seed x', 'Invalid seed'],
+  ['--only nothing', 'Unknown suite'],
+  ['--ci --all', 'only one of'],
+])('%s is refused', (args, message) => expect(() => readOptions(args.split(' '))).toThrow(message));
 
 test('files are divided into groups of equal duration, each file once and the longest first', () => {
   expect(divide(['1', '2', '9', '3', '4'], 2, Number)).toEqual([

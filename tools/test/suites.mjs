@@ -1,116 +1,164 @@
-/** The stages of `npm test`. A stage starts when those it needs have ended; of the stages that could start, the first one does. */
+/**
+ * Every suite of the project. `npm run check` fails for a test file that none of them runs. A suite starts when what it needs has ended;
+ * of the suites that could start, the first one does.
+ */
+import { DIRECTORIES } from '../../jest.config.mjs';
 import { newerQemu } from '../debian.mjs';
 import { cache, NEWER_QEMU } from './place.mjs';
 
+/** `npm run check`, `npm test`, `.ci/run` and `npm run test:all`. Each tier includes those before it. */
+export const TIERS = /** @type {const} */ (['check', 'test', 'ci', 'all']);
+
 /**
- * @typedef {object} Stage
- * @property {string} name
- * @property {string[]} needs
- * @property {boolean} [isPreparation] A step of prepare.mjs. It runs only when a selected stage needs it.
- * @property {string[]} [command] A check that counts as one test.
- * @property {string[]} [projects] The jest projects whose tests it runs.
- * @property {string[]} [files] Only these files of the projects.
+ * Files are named by the start of their path.
+ * @typedef {(typeof TIERS)[number]} Tier
+ * @typedef {object} Suite
+ * @property {string} name `--only a` also selects `a/b`.
+ * @property {Tier} tier The first tier that runs it.
+ * @property {string[]} needs Preparations, or checks that must end first.
+ * @property {string[]} [wants] Preparations without which it skips some tests. They run from the tier `ci` on.
+ * @property {string[]} [tests] Its test files, except those of an earlier suite.
+ * @property {boolean} [isVariant] It runs files of other suites under different conditions.
+ * @property {string[]} [command] Runs instead of jest.
+ * @property {string[]} [sources] With `--changed` it runs only if one of these or of its tests has changed. Default: any file.
+ * @property {boolean} [usesHost] It depends on the host's timing, so a failed file is repeated once. No other test is ever repeated.
+ * @property {boolean} [needsRoot]
+ * @property {boolean} [runsAlone] It needs all cores.
  * @property {boolean} [sharesProcesses] Its test files share a few processes instead of getting one each.
  * @property {() => string | undefined} [path] A directory to put at the front of PATH.
  * @property {Record<string, string>} [environment] Variables for its tests.
- * @property {boolean} [fast] Part of `npm run check`.
- * @property {boolean} [needsRoot]
- * @property {boolean} [onRequest] Runs only when `--only` names it.
  */
 
-const SYSTEM_VM_TESTS = ['virtual-machines', 'machine-nvram-nbd', 'machine-cpus'].map((name) => `test/system/${name}.test.ts`);
-const VM_TESTS = [
-  ...SYSTEM_VM_TESTS,
-  ...['disk-moments', 'machine-life', 'machine-moves', 'vm-arm64', 'vm-hardware', 'vm-saved-state'].map(
-    (name) => `test/release/${name}.test.ts`,
-  ),
-];
-const CONSOLE_TESTS = [
-  ...['instances', 'login', 'screen'].map((name) => `test/system/console-${name}.test.ts`),
-  ...['admin', 'resources'].map((name) => `test/release/console-${name}.test.ts`),
-];
+/** @type {(directory: string) => (names: string) => string[]} */
+const below = (directory) => (names) => names.split(' ').map((name) => `${directory}/${name}`);
+const daemon = below('apps/incusd/src');
+const drivers = below('libs/drivers/src');
+const system = below('test/system');
+const release = below('test/release');
+
+/** Every suite with `sources` also depends on these. */
+export const COMMON_SOURCES = ['package-lock.json', 'libs/base/', 'test/fixtures/', 'test/harness/', ...drivers('host/')];
+const STORAGE = [...drivers('storage/ disk/'), ...daemon('storage/ volumes/')];
+const INSTANCES = [...drivers('instance/ image/'), 'libs/drivers/native/', ...daemon('instances/ images/ guest-api/')];
+const VMS = [...drivers('instance/qemu/ instance/uefi/ instance/spec/ disk/'), 'libs/drivers/native/', ...daemon('instances/')];
+const NETWORKS = [...drivers('network/ ovsdb/'), ...daemon('networks/ instances/devices/ instances/ports/')];
+const CLUSTER = ['libs/cluster/', 'libs/db/', 'libs/scheduler/', 'proto/', ...daemon('cluster member/ evacuation/ healing/')];
+const BACKUPS = [...drivers('restic/'), ...daemon('backup-repositories/'), ...STORAGE];
+const CLIENTS = ['apps/incus/', 'libs/api/', 'libs/client/', ...daemon('http/')];
+const CONSOLE = ['apps/console/', 'libs/api/', 'libs/client/', ...daemon('web-pages/ identity/')];
+const TAKEOVER = ['apps/lxd-to-incus/', 'libs/db/src/takeover/', 'libs/db/src/migrations/'];
+const PACKAGES = ['bin/', 'deploy/', 'package.json', 'tools/'];
+
+const SYSTEM_VM_TESTS = system('virtual-machines. machine-');
+const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-moments. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'
   .split(' ')
   .map((name) => `test/system/cluster-${name}.test.ts`);
 
-/** @type {(name: string, ...needs: string[]) => Stage} */
-const preparation = (name, ...needs) => ({ name, needs, isPreparation: true });
-/** @type {(name: string, command: string[], ...needs: string[]) => Stage} */
-const check = (name, command, ...needs) => ({ name, command, needs: ['npm packages', ...needs], fast: true });
-/** @type {(name: string, ...needs: string[]) => Stage} */
-const tests = (name, ...needs) => ({ name, projects: [name], needs: ['npm packages', 'build', ...needs] });
-/** @type {(name: string, ...needs: string[]) => Stage} */
-const hostTests = (name, ...needs) => ({ ...tests(name, 'types', 'restic', 'container image', 'VM image', ...needs), needsRoot: true });
+const BUILT = ['npm packages', 'container packages', 'build'];
+const HOST = [...BUILT, 'types', 'restic', 'container image', 'VM image'];
+
 /** @type {(...args: string[]) => string[]} */
 const script = (...args) => ['npm', 'run', '--silent', ...args];
+/** @type {(name: string, command: string[], ...needs: string[]) => Suite} */
+const check = (name, command, ...needs) => ({ name, tier: 'check', command, needs: ['npm packages', ...needs] });
+/** @type {(name: string, tests: string[], ...needs: string[]) => Suite} */
+const onHost = (name, tests, ...needs) => ({ name, tier: 'ci', tests, needs: [...HOST, ...needs], needsRoot: true, usesHost: true });
+/** @type {(name: string, tests: string[], sources: string[], ...needs: string[]) => Suite} */
+const slow = (name, tests, sources, ...needs) => ({ ...onHost(name, tests, ...needs), tier: 'all', sources });
+/** @type {(name: string, tests: string, ...sources: string[][]) => Suite} */
+const forRelease = (name, tests, ...sources) =>
+  slow(`release/${name}`, release(tests), sources.flat(), 'Debian VM image', 'Docker image', 'Ansible', 'S3 server', 'backup servers');
+/** @type {typeof slow} */
+const variant = (...args) => ({ ...slow(...args), isVariant: true });
+/** @type {(name: string, command: string, tests: string[], sources: string[]) => Suite} */
+const alone = (name, command, tests, sources) => ({
+  ...{ name, tier: 'all', tests, sources, needs: HOST, needsRoot: true, runsAlone: true, isVariant: true },
+  command: [process.execPath, ...command.split(' ')],
+});
+/** In an emulated host with Debian's kernel. @type {(name: string, args: string, script: string, ...sources: string[][]) => Suite} */
+const inGuest = (name, args, file, ...sources) =>
+  alone(`guest/${name}`, `test/storage/run.mjs ${args}`, [`test/storage/${file}`], ['test/storage/', ...sources.flat()]);
+/** `npm test` as a stranger runs it, on a plain Debian. @type {(node: number, args: string) => Suite} */
+const checkout = (node, args) =>
+  alone(`checkout/node-${node}`, `test/checkout/run.mjs --node ${node} ${args}`, ['test/checkout/'], PACKAGES);
 
-/** @type {Stage[]} */
-export const STAGES = [
-  preparation('compilers'),
-  preparation('npm packages', 'compilers'),
-  preparation('Debian packages', 'compilers'),
-  preparation('stock programs', 'Debian packages'),
-  preparation('restic', 'Debian packages'),
-  preparation('S3 server'),
-  preparation('backup servers', 'Debian packages'),
-  preparation('container image', 'Debian packages'),
-  preparation('VM image', 'stock programs'),
-  preparation('Debian hosts', 'container image', 'npm packages'),
-  preparation('released packages', 'Debian packages', 'npm packages', 'unit'),
-  preparation('released daemon', 'Debian packages', 'npm packages', 'build'),
-  preparation('other QEMUs', 'VM image'),
-  preparation('Debian VM image', 'container image', 'other QEMUs', 'build'),
-  preparation('Docker image', 'container image'),
-  preparation('Ansible'),
-
-  check('build', script('build'), 'Debian packages'),
+/** @type {Suite[]} */
+export const SUITES = [
+  check('build', script('build'), 'container packages'),
   // The build brings node_modules in line with the lock file, so nothing else may use it before.
   check('types', script('types'), 'build'),
   check('lint', script('lint'), 'types'),
   check('layers', script('layers'), 'build'),
   check('generated', script('gen', '--', '--check'), 'build'),
   check('lock file', [process.execPath, 'tools/build/complete-lock.mjs', '--check']),
-
-  { ...tests('unit', 'types', 'stock programs', 'restic'), sharesProcesses: true, fast: true },
-  // The tests from here on spend part of their time waiting. Those that only compute come last and fill the gaps.
-  hostTests('installed', 'Debian hosts', 'released packages'),
-  tests('conformance', 'stock programs'),
-  hostTests('system', 'released daemon', 'S3 server'),
-  tests('simulation', 'Debian packages'),
-
-  // Too slow for every change: `npm run test:release`.
-  { ...hostTests('release', 'Debian VM image', 'Docker image', 'Ansible', 'S3 server', 'backup servers'), onRequest: true },
-  { ...hostTests('etcd'), projects: ['system'], files: ETCD_TESTS, environment: { INCUS_TEST_LOG: 'etcd' }, onRequest: true },
+  check('suite list', [process.execPath, 'tools/test/check-suites.mjs']),
   {
-    ...hostTests('console'),
-    projects: ['system', 'release'],
-    files: CONSOLE_TESTS,
-    environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
-    onRequest: true,
+    name: 'unit',
+    tier: 'check',
+    tests: (DIRECTORIES['unit'] ?? []).map((directory) => `${directory}/`),
+    needs: [...BUILT, 'types', 'restic'],
+    wants: ['stock programs'],
+    sharesProcesses: true,
   },
-  // On Debian 12 that is QEMU 7.2. The stage `release` has its other VM tests.
-  { ...hostTests('qemu-host'), projects: ['system'], files: SYSTEM_VM_TESTS, onRequest: true },
-  ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
-    ...hostTests(name, 'other QEMUs'),
-    projects: ['system', 'release'],
-    files: VM_TESTS,
-    path: () => newerQemu(cache, suite),
-    onRequest: true,
-  })),
-];
 
-/**
- * @param {{ only?: string[], fast: boolean, isRoot: boolean }} choice
- * @returns {Stage[]} The chosen stages and the preparations they need. `fast` prepares nothing.
- */
-export function selectStages({ only, fast, isRoot }) {
-  const chosen = STAGES.filter(
-    (stage) => !stage.isPreparation && (only?.includes(stage.name) ?? (!stage.onRequest && (!fast || stage.fast))),
-  );
-  if (fast) return chosen;
-  const needed = new Set(chosen.filter(({ needsRoot }) => isRoot || !needsRoot));
-  // A set also iterates over what is added meanwhile.
-  for (const { needs } of needed) for (const stage of STAGES) if (stage.isPreparation && needs.includes(stage.name)) needed.add(stage);
-  return STAGES.filter((stage) => chosen.includes(stage) || needed.has(stage));
-}
+  // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
+  { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
+  onHost('installed', ['test/installed/'], 'Debian hosts', 'released packages'),
+  { ...onHost('conformance', ['test/conformance/']), needs: [...BUILT, 'stock programs'], needsRoot: false },
+  onHost('system', ['test/system/'], 'released daemon', 'S3 server'),
+  { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
+
+  forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
+  forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('apply/')),
+  forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
+  forRelease('buckets', 'buckets cephobject', daemon('buckets/'), STORAGE),
+  forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
+  forRelease('clients', 'ansible. client-70.', CLIENTS),
+  forRelease('cluster', 'cluster-runbooks. etcd- placement. rebalance.', CLUSTER, daemon('instances/placement/')),
+  forRelease('console', 'console-', CONSOLE),
+  forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings.', INSTANCES, STORAGE),
+  forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
+  forRelease('networks', 'network-extensions. ovn-', NETWORKS),
+  forRelease('replication', 'replication', daemon('replication/ healing/'), STORAGE),
+  forRelease('takeover', 'takeover-cluster.', TAKEOVER),
+  forRelease('vms', 'debian-machine. disk-moments. live-migration. machine- vm-', VMS),
+
+  {
+    ...variant('debian-13', ['test/installed/installed.'], PACKAGES, 'Debian 13 host', 'released packages'),
+    environment: { INCUS_TEST_RELEASES: 'trixie' },
+  },
+  { ...variant('etcd', ETCD_TESTS, CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
+  {
+    ...variant('console', [...system('console-'), ...release('console-admin. console-resources.')], CONSOLE),
+    environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
+  },
+  // On Debian 12 that is QEMU 7.2, here also for arm64 guests.
+  variant('qemu-host', SYSTEM_VM_TESTS, VMS, 'other QEMUs'),
+  ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
+    ...variant(name, VM_TESTS, VMS, 'other QEMUs'),
+    path: () => newerQemu(cache, suite),
+  })),
+
+  checkout(20, '--from shallow-clone'),
+  checkout(22, '--from tarball --no-root'),
+  checkout(24, '--from tarball --release trixie'),
+
+  ...['zfs', 'lvm', 'lvm-thick', 'lvmcluster', 'ceph', 'cephfs'].map((kind) => inGuest(kind, kind, 'driver-suite.ts', STORAGE)),
+  inGuest('tour', '--tour', 'tour.sh', STORAGE),
+  inGuest('tour-cephfs', '--tour cephfs', 'tour-cephfs.sh', STORAGE),
+  inGuest('two-hosts', '--two-hosts', 'two-hosts', STORAGE, CLUSTER),
+  inGuest('zfs-peers', '--zfs-peers', 'zfs-peers.sh', STORAGE),
+  inGuest('backups', '--backups', 'backups.sh', BACKUPS),
+  inGuest('takeover-incus', '--takeover incus', 'takeover.sh', TAKEOVER, STORAGE),
+  inGuest('takeover-lxd', '--takeover lxd', 'takeover.sh', TAKEOVER, STORAGE),
+  inGuest('takeover-ceph', '--takeover incus ceph cephfs', 'takeover-ceph.sh', TAKEOVER, STORAGE),
+  inGuest('takeover-lvmcluster', '--takeover incus lvmcluster', 'takeover-lvmcluster.sh', TAKEOVER, STORAGE),
+  inGuest('networks', '--networks', 'networks.sh', NETWORKS),
+  inGuest('apparmor', '--apparmor', 'apparmor.sh', INSTANCES),
+  inGuest('docker', '--docker', 'docker.sh', INSTANCES),
+  inGuest('hardware', '--hardware', 'hardware.sh', INSTANCES),
+  inGuest('vsock', '--vsock', 'vsock.sh', VMS),
+  inGuest('exchange', '--exchange', 'exchange.sh', VMS, STORAGE),
+];

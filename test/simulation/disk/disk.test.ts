@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { runSeed } from '../../../tools/test/seed.mjs';
 import { kept, simulateApart } from '../machines/run-apart.js';
 
 test('what a log and its snapshots acknowledged is there after any power cut, for a fixed set of seeds', async () => {
@@ -7,7 +8,6 @@ test('what a log and its snapshots acknowledged is there after any power cut, fo
 }, 600_000);
 
 test('for fresh seeds too', async () => {
-  const from = Math.floor(Math.random() * 2 ** 31);
-  console.log(`fresh seeds from ${from}`);
+  const from = runSeed();
   expect(await simulateApart('disk', from, 40)).toMatch(kept(40));
 }, 600_000);

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { runSeed } from '../../../tools/test/seed.mjs';
 import { kept, simulateApart } from './run-apart.js';
 import type { MachinesReport } from './simulate-machines.js';
 
@@ -11,8 +12,7 @@ test('machines with the production log and store keep every promise, for a fixed
 }, 600_000);
 
 test('fresh seeds keep them too', async () => {
-  const from = Math.floor(Math.random() * 2 ** 31);
-  console.log(`fresh seeds from ${from}`);
+  const from = runSeed();
   expect(await simulateApart('machines', from, 12)).toMatch(kept(12));
 }, 600_000);
 

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { runSeed } from '../../../tools/test/seed.mjs';
 import { simulateStore, type StoreReport } from './simulate-store.js';
 
 const STEPS = 120;
@@ -21,8 +22,7 @@ test('a fixed set of seeds keeps every promise of the store, and does something'
 }, 600_000);
 
 test('fresh seeds keep them too', async () => {
-  const from = Math.floor(Math.random() * 2 ** 31);
-  console.log(`fresh seeds from ${from}`);
+  const from = runSeed();
   for (let seed = from; seed < from + 6; seed++) await expectKept(seed);
 }, 600_000);
 

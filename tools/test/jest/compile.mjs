@@ -24,6 +24,8 @@ const COMPILER = JSON.stringify([require('@swc/core/package.json').version, OPTI
 
 /** @param {string} text */
 const digest = (text) => createHash('sha1').update(text).digest('hex');
+/** @param {string} file */
+export const cacheEntryOf = (file) => join(CACHE, digest(file));
 
 /**
  * @param {string} file
@@ -32,7 +34,7 @@ const digest = (text) => createHash('sha1').update(text).digest('hex');
 export function compile(file) {
   const source = readFileSync(file, 'utf8');
   const version = digest(COMPILER + source);
-  const entry = join(CACHE, digest(file));
+  const entry = cacheEntryOf(file);
   const cached = existsSync(entry) ? readFileSync(entry, 'utf8').split('\0') : [];
   if (cached.length === 3 && cached[0] === version) return { map: cached[1] ?? '', code: cached[2] ?? '' };
 

@@ -48,6 +48,7 @@ const runtime = {
  * @returns {Promise<import('@jest/test-result').TestResult>}
  */
 export async function runFile(path, globalConfig, config) {
+  const coverage = globalConfig.collectCoverage ? await import('./coverage.mjs') : undefined;
   const environment = { ...process.env };
   const start = Date.now();
   /** @type {import('@jest/test-result').TestResult} */
@@ -64,6 +65,7 @@ export async function runFile(path, globalConfig, config) {
   const end = Date.now();
   return {
     ...result,
+    ...(coverage === undefined ? {} : { v8Coverage: await coverage.takeCoverage(globalConfig, config) }),
     // The details hold the values that were compared, which a worker may not be able to send.
     testResults: result.testResults.map((test) => ({ ...test, failureDetails: [] })),
     skipped: result.testResults.length === result.numPendingTests,

@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { runSeed } from '../seed.mjs';
 
 /** @typedef {Pick<typeof import('./run-file.mjs'), 'runFile'>} FileRunner */
 
@@ -15,6 +16,8 @@ export default class Runner {
 
   /** @type {import('jest-runner').CallbackTestRunnerInterface['runTests']} */
   runTests = async (tests, watcher, onStart, onResult, onFailure, { serial }) => {
+    // Before the workers start, so that they inherit it.
+    runSeed();
     const waiting = [...tests];
     /** @param {FileRunner} runner */
     const drain = async (runner) => {

@@ -15,6 +15,7 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { ClientConfig, configDir, newRemote } from './client-config.js';
 import { readPlainYaml } from './plain-yaml.js';
 
@@ -201,7 +202,7 @@ test('saving replaces the file behind a link as a whole, and keeps its mode', as
   expect((await load()).aliases.get('a')).toBe('b');
 });
 
-(process.geteuid?.() === 0 ? test : test.skip)('what root saves stays the file of its user', async () => {
+testIf(process.geteuid?.() === 0, 'needs root')('what root saves stays the file of its user', async () => {
   const file = join(dir, 'config.yml');
   writeFileSync(file, 'aliases: {}\n');
   chownSync(file, 1234, 2345);

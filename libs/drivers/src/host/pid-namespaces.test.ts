@@ -5,6 +5,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { credentialsOfPeer } from './peer-credentials.js';
 import { peerProcess, pidNamespaceOf } from './pid-namespaces.js';
 
@@ -36,7 +37,7 @@ test('a process beside us is in no namespace that we could take for a container'
 
 const canUnshare = spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0;
 
-(canUnshare ? test : test.skip)('namespaces are told from the inside out, and of who has ended nothing', async () => {
+testIf(canUnshare, 'needs root')('namespaces are told from the inside out, and of who has ended nothing', async () => {
   const script = `require('net').connect(${JSON.stringify(join(folder, 'socket'))}).on('data', () => process.exit())`;
   const connection = accepted();
   const outer = ['--pid', '--fork', '--kill-child', 'unshare', '--pid', '--fork', '--kill-child', process.execPath, '-e', script];

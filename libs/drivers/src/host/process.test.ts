@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { closeProcessBroker, openProcessBroker, run, runOk, start, startControlled, startReader } from './process.js';
 
 const ROOT = join(import.meta.dirname, '../../../..');
@@ -123,7 +124,7 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
   });
 });
 
-(built ? test : test.skip)('a broker leaves no socket behind', async () => {
+testIf(built, 'needs the native helper')('a broker leaves no socket behind', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'incus-broker-'));
   const socket = join(dir, 'broker.socket');
   try {
@@ -137,7 +138,7 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
   }
 });
 
-(built ? test : test.skip)('a broker that is killed is replaced; until then programs are forked', async () => {
+testIf(built, 'needs the native helper')('a broker that is killed is replaced; until then programs are forked', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'process-test-'));
   try {
     await openProcessBroker(join(ROOT, '.build/native/incus-sidecar'), join(dir, 'broker.socket'));
@@ -158,7 +159,7 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
   }
 });
 
-(built ? test : test.skip)(
+testIf(built, 'needs the native helper')(
   'a program starts also when the daemon stands still while it connects',
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'process-test-'));

@@ -1,7 +1,8 @@
 import { constants } from 'node:os';
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
+import { testIf } from '../../../../../test/fixtures/skip.js';
 import { FORWARDED } from './exec-signals.js';
 
-(process.platform === 'linux' ? test : test.skip)('signals have the numbers of Linux, whatever the client runs on', () => {
+testIf(process.platform === 'linux', 'needs Linux')('signals have the numbers of Linux, whatever the client runs on', () => {
   expect(constants.signals).toMatchObject(FORWARDED);
 });

@@ -2,6 +2,7 @@ import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
+import { testIf } from '../../../../../test/fixtures/skip.js';
 import type { ProposalFate } from '../../ports/replicated-log.js';
 import { memberId } from '../../raft/types.js';
 import { memberIdentity } from '../../../../../test/fixtures/member-identities.js';
@@ -159,7 +160,7 @@ describe('requests', () => {
 
 describe('a transport', () => {
   const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
-  (hasIpv6 ? test : test.skip)('listens on and connects to IPv6', async () => {
+  testIf(hasIpv6, 'needs IPv6')('listens on and connects to IPv6', async () => {
     const a = await TransportMember.start('a', { listen: '[::1]:0' });
     const b = await TransportMember.start('b', { listen: '[::1]:0' });
     expect(a.address).toMatch(/^\[::1\]:\d+$/);

@@ -4,6 +4,7 @@ import { existsSync, linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { testIf } from '../../../../../test/fixtures/skip.js';
 import { compressionError, imageMetadataYaml, packImage, packSplitImage } from './image-pack.js';
 import { readImageMetadata } from './image-metadata.js';
 import { parseMetadataYaml } from '../../documents/metadata-yaml.js';
@@ -99,7 +100,7 @@ describe('packing a volume', () => {
     expect(readdirSync(folder).filter((name) => name.startsWith('image.meta-'))).toEqual([]);
   });
 
-  (existsSync('/usr/bin/pigz') ? test.skip : test)('a compressor that is not installed is named', async () => {
+  testIf(!existsSync('/usr/bin/pigz'), 'needs a host without pigz')('a compressor that is not installed is named', async () => {
     await expect(pack('pigz')).rejects.toThrow(/Failed to run pigz/);
   });
 });

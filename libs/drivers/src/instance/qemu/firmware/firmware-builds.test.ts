@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { testIf } from '../../../../../../test/fixtures/skip.js';
 import { firmwareKind, lacksSecureBootKeys, prepareFirmware } from './firmware.js';
 import { findBios, firmwareBuilds, type FirmwarePlaces } from './firmware-builds.js';
 import { readVariables } from './nvram/variable-store.js';
@@ -83,7 +84,7 @@ test('a 4 MB store under the name of a 2 MB template gets the 4 MB code', async 
 });
 
 const DEBIAN = (name: string): Buffer => readFileSync(`/usr/share/OVMF/OVMF_VARS${name}.fd`);
-const withBothSizes = existsSync('/usr/share/OVMF/OVMF_VARS.ms.fd') ? test : test.skip;
+const withBothSizes = testIf(existsSync('/usr/share/OVMF/OVMF_VARS.ms.fd'), 'needs the 2 MB build of OVMF');
 
 function installArch(): void {
   put('usr/share/edk2/x64/OVMF_CODE.secboot.4m.fd');

@@ -2,10 +2,11 @@ import { existsSync, mkdtempSync, readFileSync, readlinkSync, rmSync, statSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { testIf } from '../../../../../../test/fixtures/skip.js';
 import { prepareFirmware } from './firmware.js';
 
 const OVMF = '/usr/share/OVMF/OVMF_VARS_4M.ms.fd';
-const withFirmware = existsSync(OVMF) ? test : test.skip;
+const withFirmware = testIf(existsSync(OVMF), 'needs OVMF');
 const spec = (config = {}): Parameters<typeof prepareFirmware>[0] => ({ architecture: 'x86_64', config, volumePath: folder });
 let folder = '';
 
@@ -49,7 +50,7 @@ withFirmware('Secure Boot gets its keys when it is switched on, and loses them w
 
 const SMALL = '/usr/share/OVMF/OVMF_VARS.ms.fd';
 
-(existsSync(SMALL) ? test : test.skip)('settings of the older, smaller firmware stay with that firmware', async () => {
+testIf(existsSync(SMALL), 'needs the 2 MB build of OVMF')('settings of the older, smaller firmware stay with that firmware', async () => {
   writeFileSync(join(folder, 'OVMF_VARS.2MB.ms.fd'), Buffer.alloc(statSync(SMALL).size, 'boot entries'));
   symlinkSync('OVMF_VARS.2MB.ms.fd', join(folder, 'qemu.nvram'));
   expect(await prepareFirmware(spec())).toMatchObject({ code: '/usr/share/OVMF/OVMF_CODE.ms.fd' });

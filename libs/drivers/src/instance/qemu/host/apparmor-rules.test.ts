@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs';
 import { afterEach, expect, test } from '@jest/globals';
+import { testIf } from '../../../../../../test/fixtures/skip.js';
 import { lackOfApparmor, profileText, rawRules, rulesError } from '../../../host/apparmor.js';
 import { runOk } from '../../../host/process.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';
 
 const PARSER = '/usr/sbin/apparmor_parser';
-const withParser = existsSync(PARSER) ? test : test.skip;
+const withParser = testIf(existsSync(PARSER), 'needs apparmor_parser');
 const HOSTILE = '/srv/a" r,\n} profile other { /** rwk, @{HOME} [ä]\\ #';
 
 afterEach(() => {

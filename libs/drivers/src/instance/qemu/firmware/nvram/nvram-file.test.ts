@@ -4,12 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { testIf } from '../../../../../../../test/fixtures/skip.js';
 import type { VmSpec } from '../../../spec/instance-spec.js';
 import { initialVariables } from '../../../uefi/initial-variables.js';
 import { renderVariable } from '../../../uefi/variable-render.js';
 import { nvramAtStart, nvramFile, renewNvramIfAsked } from './nvram-file.js';
 
-const withFirmware = existsSync('/usr/share/OVMF/OVMF_VARS_4M.ms.fd') ? test : test.skip;
+const withFirmware = testIf(existsSync('/usr/share/OVMF/OVMF_VARS_4M.ms.fd'), 'needs OVMF');
 const [CERTIFICATE = ''] = rootCertificates;
 const hashBlock = (bytes: number): string =>
   `-----BEGIN SIGNATURE-----\n${Buffer.alloc(bytes, 1).toString('base64')}\n-----END SIGNATURE-----\n`;

@@ -1,0 +1,104 @@
+/** The real runner in a project of its own, whose test files log their runs and fail on request. */
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { DIRECTORIES } from '../../jest.config.mjs';
+import { root } from './place.mjs';
+
+let project: string;
+
+beforeEach(() => {
+  project = realpathSync(mkdtempSync(join(tmpdir(), 'incus-ts-runner-')));
+  for (const path of ['tools', 'jest.config.mjs', 'package.json', 'test/fixtures/skip.ts'])
+    cpSync(join(root, path), join(project, path), { recursive: true, filter: (file) => !file.endsWith('.test.ts') });
+  for (const directory of Object.values(DIRECTORIES).flat()) mkdirSync(join(project, directory), { recursive: true });
+  symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
+  write('tools/test/preparations.mjs', 'export const PREPARATIONS = [];');
+});
+afterEach(() => rmSync(project, { recursive: true }));
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(join(project, path)), { recursive: true });
+  writeFileSync(join(project, path), text);
+}
+
+/** @param body May use `runs`, the number of times that the file has started. */
+function addTest(directory: string, name: string, body: string): void {
+  write(
+    `${directory}/${name}.test.ts`,
+    `import { spawn } from 'node:child_process';
+    import { appendFileSync, readFileSync } from 'node:fs';
+    import { expect, test } from '@jest/globals';
+    import { describeIf, testIf } from '../../test/fixtures/skip.js';
+    appendFileSync('${name}.log', process.env.INCUS_TEST_SEED + ' ');
+    const runs = readFileSync('${name}.log', 'utf8').trim().split(' ').length;
+    ${body}`,
+  );
+}
+
+const seedsOf = (name: string): string[] =>
+  readFileSync(join(project, `${name}.log`), 'utf8')
+    .trim()
+    .split(' ');
+const node = (...args: string[]) =>
+  spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8', env: { ...process.env, INCUS_TEST_SEED: '' } });
+const run = (...args: string[]) => node('tools/test.mjs', '--only', 'unit,simulation,conformance', ...args);
+const FAILS_ONCE = `test('fails once', () => expect(runs).toBe(2));`;
+
+test('only a host test is repeated, with the printed seed, and it is named as flaky', () => {
+  addTest('libs/a', 'unit', FAILS_ONCE);
+  addTest('test/simulation', 'simulation', FAILS_ONCE);
+  addTest('test/conformance', 'host', FAILS_ONCE);
+  const { status, stdout } = run();
+  const seed = /^Seed: (\d+)/.exec(stdout)?.[1];
+  expect(['unit', 'simulation', 'host'].map(seedsOf)).toEqual([[seed], [seed], [seed, seed]]);
+  expect(stdout).toMatch(/Flaky.*\n {2}test\/conformance\/host.test.ts: fails once\nFailed:\n.*\n.*\n1 passed, 2 failed\n$/);
+  expect(status).toBe(1);
+});
+
+test('skipped tests are printed with their reason, one without a reason fails, and a leftover process is killed', () => {
+  addTest(
+    'libs/a',
+    'skips',
+    `describeIf(false, 'needs QEMU').each(['small'])('a %s VM', () => test('boots', () => {}));
+    test.skip('forgotten', () => {});
+    testIf(process.platform === 'linux', 'needs /proc')('leaks', () => spawn('sleep', ['600'], { stdio: 'ignore', detached: true }).unref());`,
+  );
+  const { status, stdout } = run();
+  expect(stdout).toContain('Skipped:\n  libs/a/skips.test.ts: a small VM boots (needs QEMU)\n');
+  expect(stdout).toContain('Left running, and killed:\n  libs/a/skips.test.ts: sleep 600');
+  expect(stdout).toContain('forgotten: skipped without a reason');
+  expect(status).toBe(1);
+});
+
+test('--ci counts the results of npm test, failures included, and runs the files with skipped tests again', () => {
+  addTest('libs/a', 'failing', FAILS_ONCE);
+  addTest('libs/a', 'skipping', `testIf(runs > 1, 'needs a program')('uses it', () => {});`);
+  expect(run('--seed', '7').stdout).toMatch(/\n0 passed, 1 failed\n$/);
+  expect(run('--ci').stdout).toMatch(/\n1 passed, 1 failed\n$/);
+  expect(['failing', 'skipping'].map(seedsOf)).toEqual([['7'], ['7', '7']]);
+});
+
+test('--all resumes with the same seed, and keeps a result only while the sources are the same', () => {
+  addTest('libs/a', 'passing', `test('passes', () => {});`);
+  addTest('libs/a', 'failing', `test('fails twice', () => expect(runs).toBe(3));`);
+  expect(run('--all').status).toBe(1);
+  write('libs/a/source.ts', '');
+  expect(run('--all').status).toBe(1);
+  expect(run('--all')).toMatchObject({ status: 0, stdout: expect.stringMatching(/Resumed: 1 of 2 .*\n2 passed, 0 failed\n$/s) });
+  const [seed] = seedsOf('passing');
+  expect(['passing', 'failing'].map(seedsOf)).toEqual([Array(2).fill(seed), Array(3).fill(seed)]);
+});
+
+test('plain jest adds up the coverage of test files that share a module, and leaves the host tests out', () => {
+  const functions = ['one', 'two', 'never'].map((name) => `export function ${name}(): Name {\n  return '${name}';\n}\n`);
+  write('libs/a/source.ts', `type Name = string;\n${functions.join('')}`);
+  for (const name of ['one', 'two'])
+    addTest('libs/a', name, `import { ${name} } from './source.js';\ntest('${name}', () => expect(${name}()).toBe('${name}'));`);
+  addTest('test/system', 'host', FAILS_ONCE);
+  const { status, stdout } = node('node_modules/jest/bin/jest.js', '--coverage', '--runInBand', '--no-cache');
+  expect(stdout).toMatch(/source\.ts .*\| +66\.66 .*\| 9-10 /);
+  expect(status).toBe(0);
+});
