@@ -6,6 +6,7 @@ import { join } from 'node:path';
 const root = join(import.meta.dirname, '../..');
 const check = process.argv.includes('--check');
 const GENERATORS = [
+  { script: 'tools/generate/version.mjs', outputs: ['libs/api/src/server/version.generated.ts'] },
   { script: 'tools/generate/contract.mjs', outputs: ['libs/api/src/server/contract.generated.ts'] },
   { script: 'tools/generate/compatibility.mjs', outputs: ['docs/reference/compatibility.md'] },
   { script: 'tools/generate/commands.mjs', outputs: ['docs/reference/commands.md'] },

@@ -5,6 +5,7 @@
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { VERSION } from '../version.mjs';
 import { packNpm, root } from './place.mjs';
 
 const library = join(root, 'libs/client');
@@ -28,11 +29,11 @@ export function stageClientLibrary() {
 }
 
 function manifest() {
-  const { version, license, description } = JSON.parse(readFileSync(join(library, 'package.json'), 'utf8'));
+  const { license, description } = JSON.parse(readFileSync(join(library, 'package.json'), 'utf8'));
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   return {
     name: 'incus-ts-client',
-    version,
+    version: VERSION,
     description,
     keywords: ['incus', 'containers', 'lxc', 'virtual-machines', 'cluster'],
     license,

@@ -1,8 +1,18 @@
+import { PACKAGE_VERSION } from './version.generated.js';
+
 /** The version of this product. `server_version` is a different number: the Incus release whose API the daemon serves. */
-export const RELEASE = '0.2.0';
+export const RELEASE = PACKAGE_VERSION;
 
 /** Every release has at least one schema step, so the schema version that a member declares names its release. */
-const RELEASES: Readonly<Record<number, string>> = { 18: '0.1.0', 19: RELEASE, 20: RELEASE, 21: RELEASE, 22: RELEASE, 23: RELEASE };
+const RELEASES: Readonly<Record<number, string>> = {
+  18: '0.1.0',
+  19: '0.2.0',
+  20: '0.2.0',
+  21: '0.2.0',
+  22: '0.2.0',
+  23: '0.2.0',
+  24: '0.3.0',
+};
 
 /** With the value `manual`, a schema step waits for `incus cluster upgrade --finalize`. Release 0.1.0 accepts only the second key. */
 export const FINALIZE_KEYS = ['cluster.upgrade_finalize', 'user.cluster.upgrade_finalize'] as const;

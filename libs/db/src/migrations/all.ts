@@ -21,6 +21,7 @@ import { migration as authLogins } from './0020-auth-logins.js';
 import { migration as backupsAndReplicas } from './0021-backups-and-replicas.js';
 import { migration as incus7Keys } from './0022-incus-7-keys.js';
 import { migration as sharedStorageAndBuckets } from './0023-shared-storage-and-buckets.js';
+import { migration as release03 } from './0024-release-0.3.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -47,6 +48,7 @@ export const migrations: readonly Migration[] = [
   backupsAndReplicas,
   incus7Keys,
   sharedStorageAndBuckets,
+  release03,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */
