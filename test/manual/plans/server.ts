@@ -52,15 +52,6 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
     ],
   },
   'docs/instances/projects-and-profiles.md': { setup: 'minimal_server' },
-  'docs/protection/snapshots-and-backups.md': { setup: `${WITH_WEB}; incus storage volume create default data` },
-  'docs/protection/backups.md': {
-    setup: 'minimal_server',
-    steps: [
-      { at: 'incus backup verify', after: 'has "restore default/web" <"$OUTPUT"' },
-      { at: 'incus backup restore offsite web', after: 'incus start web-again' },
-      { at: 'incus backup file pull', after: 'has root <passwd' },
-    ],
-  },
   'docs/storage/storage.md': {
     setup: 'minimal_server; disk sdb; echo hello >notes.txt',
     steps: [
@@ -73,8 +64,6 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
     steps: [{ at: 'incus storage bucket import', after: 'incus storage bucket key list default photos-again | has gallery' }],
   },
   'docs/clusters/health.md': { setup: 'minimal_server' },
-  'docs/instances/health-checks.md': { setup: 'minimal_server' },
-  'docs/start/doctor.md': { setup: 'minimal_server' },
   'docs/start/troubleshooting.md': {
     setup: WITH_WEB,
     steps: [

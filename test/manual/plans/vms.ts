@@ -1,7 +1,8 @@
 import type { Plan } from '../plan.js';
 
 const booted = (name: string): string => `eventually 'incus exec ${name} -- true'`;
-const WITH_V1 = `minimal_server; allow_vms; incus launch images:debian/12 v1 --vm -d root,size=200MiB; ${booted('v1')}`;
+const LAUNCH_V1 = `incus launch images:debian/12 v1 --vm -d root,size=200MiB; ${booted('v1')}`;
+const WITH_V1 = `minimal_server; allow_vms; ${LAUNCH_V1}`;
 const NBD_LISTENS = "eventually 'test -S v1.sock'";
 
 export const VM_PLANS: Readonly<Record<string, Plan>> = {
@@ -50,10 +51,19 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       qemu-img create -q -f vmdk data.vmdk 8M; mkdir -p ~/.ssh; echo ssh-ed25519 AAAA >~/.ssh/id_ed25519.pub`,
     steps: [{ at: 'incus stop web', before: booted('web') }],
   },
-  'docs/protection/nbd.md': {
-    setup: WITH_V1,
+  'docs/protection/backups.md': {
+    setup: 'minimal_server; allow_vms; incus launch debian web; incus storage volume create default data',
     steps: [
-      { at: 'incus storage volume nbd', background: 'ends', after: NBD_LISTENS },
+      { at: 'incus backup verify', after: 'has "restore default/web" <"$OUTPUT"' },
+      { at: 'incus backup restore offsite web', after: 'incus start web-again' },
+      { at: 'incus backup file pull', after: 'has root <passwd' },
+      // A scheduled backup of the VM would keep the NBD client out.
+      {
+        at: 'incus storage volume nbd',
+        before: `incus profile unset default backups.schedule; ${LAUNCH_V1}`,
+        background: 'ends',
+        after: NBD_LISTENS,
+      },
       { at: 'incus storage volume nbd', background: 'ends', after: NBD_LISTENS },
       { at: 'qemu-img convert -n', after: `eventually 'incus start v1'; ${booted('v1')}` },
     ],

@@ -48,7 +48,7 @@ function BackupFiles({ instance, may }: TabProps): ReactNode {
   const canManage = may('instance', 'can_manage_backups');
   const actions = (
     <>
-      <ManualLink page="protection/snapshots-and-backups" />
+      <ManualLink page="protection/backups#exports" />
       {canManage && (
         <Button icon={Archive} isSmall onClick={() => openDialog(<CreateBackup instance={instance} />)}>
           Create backup file

@@ -26,7 +26,7 @@ export function SnapshotsTab({ instance, may }: TabProps): ReactNode {
   const actions = (
     <>
       {schedule && <Badge tone="info">Scheduled: {schedule}</Badge>}
-      <ManualLink page="protection/snapshots-and-backups" />
+      <ManualLink page="protection/backups#snapshots" />
       {may('instance', 'can_manage_snapshots') && (
         <Button icon={Camera} isSmall onClick={() => openDialog(<CreateSnapshot instance={instance} />)}>
           Take snapshot
