@@ -11,7 +11,9 @@ import { EXEMPTIONS } from '../../test/manual/plans/exemptions.js';
 const ROOT = join(import.meta.dirname, '../..');
 const FILES = ['apps', 'deploy', 'docs', 'libs', 'test', 'tools'].flatMap((folder) => filesBelow(join(ROOT, folder)));
 /** Inputs of generated pages are checked as part of those pages. */
-const PAGES = [join(ROOT, 'README.md'), ...FILES.filter((path) => path.endsWith('.md') && !path.includes('/tools/generate/data/'))];
+const PAGES = [...readdirSync(ROOT).map((name) => join(ROOT, name)), ...FILES].filter(
+  (path) => path.endsWith('.md') && !path.includes('/tools/generate/data/'),
+);
 const MANUAL = PAGES.filter((path) => !/^(libs|test)\//.test(relative(ROOT, path)));
 const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { readonly scripts: Record<string, string> };
 

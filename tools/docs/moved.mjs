@@ -49,6 +49,8 @@ export const MOVED = {
   identity: 'access/identity',
   'images-and-remotes': 'instances/images-and-remotes',
   'import-vms': 'instances/import-vms',
+  'index#migrate-from-lxd-or-incus': 'start/moving-from-lxd-and-incus',
+  'index#what-it-does': 'contents',
   installing: 'start/installing',
   'instance-settings': 'instances/instance-settings',
   limits: 'reference/limits',

@@ -5,7 +5,7 @@ const PACKAGES = 'Builds or installs packages, which needs a registry or systemd
 /** `tools/docs/docs.test.ts` still checks these commands against the client's commands and flags, and the scripts of `package.json`. */
 export const EXEMPTIONS: readonly Exemption[] = [
   { page: 'README.md', commands: /^(npm|sudo apt-get) /, reason: 'Builds, installs or tests the repository that the test runs from' },
-  { page: 'README.md', commands: /incus-quickstart/, reason: 'Needs the quickstart, which test/system/quickstart.test.ts runs' },
+  { page: 'docs/start/quickstart.md', commands: /quickstart/, reason: 'Needs the quickstart, which test/system/quickstart.test.ts runs' },
   {
     page: 'docs/instances/application-containers.md',
     commands: /^incus /,

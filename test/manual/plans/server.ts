@@ -5,12 +5,8 @@ const WITH_WEB = 'minimal_server; incus launch debian web';
 /** Pages about containers on one server. */
 export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
   'README.md': {
-    setup: 'systemctl start incusd; machine two',
-    steps: [
-      { at: 'sudo incus launch images:debian/12 desktop', after: 'incus list desktop -f csv -c st | has RUNNING,VIRTUAL-MACHINE' },
-      { at: 'sudo lxd-to-incus --dry-run', on: ['two'], before: 'stock_lxd' },
-      { at: 'sudo lxd-to-incus', input: 'echo yes', after: 'incus list web -f csv -c s | has RUNNING' },
-    ],
+    setup: 'systemctl start incusd',
+    steps: [{ at: 'sudo incus launch images:debian/12 desktop', after: 'incus list desktop -f csv -c st | has RUNNING,VIRTUAL-MACHINE' }],
   },
   'docs/start/first-server.md': {
     setup: 'systemctl start incusd; machine two',
