@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { hardeningFlags, STATIC_PIE } from './hardening.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const sourceDir = join(root, 'libs/drivers/native');
@@ -14,15 +15,17 @@ const target = join(root, '.build/native/incus-sidecar');
 const modifiedAt = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 const files = readdirSync(sourceDir).filter((name) => /\.[ch]$/.test(name));
-const newest = Math.max(...files.map((name) => modifiedAt(join(sourceDir, name))), modifiedAt(import.meta.filename));
+const newest = Math.max(
+  ...files.map((name) => modifiedAt(join(sourceDir, name))),
+  ...['native.mjs', 'hardening.mjs'].map((name) => modifiedAt(join(import.meta.dirname, name))),
+);
 if (modifiedAt(target) < newest || process.argv.includes('--force')) {
   const compiler = process.env.CC ?? 'cc';
   const sources = files.filter((name) => name.endsWith('.c')).map((name) => join(sourceDir, name));
   mkdirSync(dirname(target), { recursive: true });
   // Built under a temporary name: a daemon may be running the old one, and two builds may run at once.
   const building = `${target}.${process.pid}`;
-  // Static: it starts in half the time, and loads no library from a container's files.
-  const flags = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror', '-D_FILE_OFFSET_BITS=64', '-pthread', '-static'];
+  const flags = ['-std=gnu11', '-Wall', '-Wextra', '-Werror', '-D_FILE_OFFSET_BITS=64', '-pthread', ...hardeningFlags(), ...STATIC_PIE];
   try {
     execFileSync(compiler, [...flags, '-o', building, ...sources], { stdio: 'inherit' });
     renameSync(building, target);
