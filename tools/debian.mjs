@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkDebianPin } from './downloads/debian-pins.mjs';
 import { bootLinks, disableServices, START_NO_SERVICES } from './services.mjs';
 
 /**
@@ -304,7 +305,10 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
   mkdirSync(root, { recursive: true });
   /** @param {string} name */
   const isWanted = (name) => name.endsWith('.deb') && (withDependencies || packages.includes(name.replace(/_.*/, '')));
-  for (const deb of readdirSync(join(state, 'debs')).filter(isWanted)) spawnSync('dpkg-deb', ['-x', join(state, 'debs', deb), root]);
+  for (const deb of readdirSync(join(state, 'debs')).filter(isWanted)) {
+    checkDebianPin(join(state, 'debs', deb), suites[0], say);
+    spawnSync('dpkg-deb', ['-x', join(state, 'debs', deb), root]);
+  }
   return true;
 }
 

@@ -1,11 +1,13 @@
 /**
- * `node tools/restic.mjs`: puts Debian 13's restic beside `incus-sidecar`, where the daemon looks for it. Debian 12 and Ubuntu 24.04
- * have older ones than backups need. The quickstart, the tests and the packages call this. Needs apt, but not root.
+ * `node tools/restic.mjs`: puts the pinned restic beside `incus-sidecar`, where the daemon looks for it. Debian 12 and Ubuntu 24.04
+ * have older ones than backups need. The quickstart, the tests and the packages call this. Needs no root.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDebian, unpack } from './debian.mjs';
+import { installIfAvailable, licencesOf } from './downloads/install.mjs';
+import { findPin } from './downloads/pins.mjs';
 
 const BUILD = join(import.meta.dirname, '../.build');
 export const RESTIC = join(BUILD, 'native/restic');
@@ -24,6 +26,21 @@ export function isNewEnough(program) {
  * @returns {boolean} Whether {@link RESTIC} is there now.
  */
 export function fetchRestic(say) {
+  if (findPin('restic') === undefined) return fetchFromDebian(say);
+  const directory = installIfAvailable('restic', say);
+  if (directory === undefined) return false;
+  const program = join(directory, 'bin/restic');
+  if (existsSync(RESTIC_COPYRIGHT) && existsSync(RESTIC) && readFileSync(RESTIC).equals(readFileSync(program))) return true;
+  mkdirSync(join(BUILD, 'native'), { recursive: true });
+  writeFileSync(RESTIC_COPYRIGHT, licencesOf('restic'));
+  // A daemon may be running the old one.
+  copyFileSync(program, `${RESTIC}.${process.pid}`);
+  renameSync(`${RESTIC}.${process.pid}`, RESTIC);
+  return true;
+}
+
+/** For architectures without a pinned build of conda-forge. @param {import('./debian.mjs').Say} say */
+function fetchFromDebian(say) {
   if (existsSync(RESTIC_COPYRIGHT) && isNewEnough(RESTIC)) return true;
   if (!isDebian()) return false;
   say('Fetching restic from Debian 13 (unpacked into .build, not installed)');
