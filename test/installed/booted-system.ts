@@ -124,6 +124,11 @@ export class BootedSystem {
     });
   }
 
+  /** @param target Its path in the machine. */
+  bringDirectory(path: string, target: string): void {
+    execFileSync('cp', ['-a', '--reflink=auto', path, join(this.root, target)]);
+  }
+
   /** As the documentation says it. */
   install(paths: readonly string[]): string {
     return this.ok('apt-get', 'install', '-y', '-q', '--no-install-recommends', ...paths);

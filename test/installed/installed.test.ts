@@ -61,7 +61,7 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
 
   test('an upgrade from the released ones leaves instances running, and repairs what dnsmasq could not read', async () => {
     const released = system.bring(script('test/installed/released.mjs'));
-    system.install([...released, ...ours.filter((path) => path.includes('incus-ts-node'))]);
+    system.install(released);
     incus('admin', 'init', '--minimal');
     incus('network', 'set', 'incusbr0', 'ipv4.address=10.112.0.1/24', 'ipv6.address=none');
     incus('image', 'import', '/root/tiny.tar.xz', '--alias', 'tiny');
@@ -69,7 +69,8 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     incus('config', 'device', 'override', 'old', 'eth0', 'ipv4.address=10.112.0.77');
     const init = initOf('old');
     const before = mark();
-    expect(system.install(ours)).not.toMatch(/incusd\.(service|socket) (failed|is)/);
+    // The released packages have this host's Node, which may be newer than the pinned one.
+    expect(system.install(['--allow-downgrades', ...ours])).not.toMatch(/incusd\.(service|socket) (failed|is)/);
     expect(initOf('old')).toBe(init);
     expect(isActive('incusd.service') && isActive('incusd.socket')).toBe(true);
     incus('restart', '--force', 'old');

@@ -2,25 +2,21 @@
  * Bundles the command line into a file that starts fast, with what V8 compiled of it beside. Bundles from the TypeScript sources
  * (the `source` condition of our packages), so that it needs no compiler run before it.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { build } from 'esbuild';
 import { asAscii } from './ascii.mjs';
+import { makeClientCache } from './client-cache.mjs';
+import { bundledFiles, recordContents } from './contents.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const dist = join(root, 'apps/incus/dist');
 /** The new files are renamed into place at the end, because the old ones may be running. */
 const fresh = mkdtempSync(join(dist, 'new-'));
 try {
-  await bundle('main', 'incus-main.cjs');
-  await bundle('launcher', 'incus.cjs');
+  recordContents('cli', [...(await bundle('main', 'incus-main.cjs')), ...(await bundle('launcher', 'incus.cjs'))]);
   chmodSync(join(fresh, 'incus.cjs'), 0o755);
-  await keepCompiled();
+  await makeClientCache(fresh);
   for (const name of ['incus-main.cjs', 'incus-main.cache', 'incus.cjs']) renameSync(join(fresh, name), join(dist, name));
 } finally {
   rmSync(fresh, { recursive: true, force: true });
@@ -62,24 +58,5 @@ async function bundle(entry, name) {
   const unwanted = inputs.filter((input) => /node_modules\/zod\//.test(input));
   if (unwanted.length > 0) throw new Error(`the command line must not load zod: ${unwanted[0]}`);
   writeFileSync(outfile, asAscii(readFileSync(outfile, 'utf8')));
-}
-
-/** Runs `incus list` against an empty mock server, and saves V8's code cache. */
-async function keepCompiled() {
-  const server = createServer((request, response) => {
-    const metadata = request.url === '/1.0' ? { api_extensions: [], auth: 'trusted', config: {}, environment: {} } : [];
-    response.end(JSON.stringify({ type: 'sync', status: 'Success', status_code: 200, metadata }));
-  });
-  const folder = mkdtempSync(join(tmpdir(), 'incus-'));
-  try {
-    server.listen(join(folder, 'unix.socket'));
-    await once(server, 'listening');
-    const env = { ...process.env, INCUS_DIR: folder, INCUS_CONF: folder, INCUS_CODE_CACHE: join(fresh, 'incus-main.cache') };
-    const client = spawn(process.execPath, [join(fresh, 'incus.cjs'), 'list'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
-    const [said, [code]] = await Promise.all([text(client.stderr), once(client, 'exit')]);
-    if (code !== 0) throw new Error(`the command line does not start: ${said}`);
-  } finally {
-    server.close();
-    rmSync(folder, { recursive: true });
-  }
+  return bundledFiles(result.metafile);
 }

@@ -1,15 +1,16 @@
 /** Builds the web console into `apps/console/dist/site`, with a Brotli and a gzip copy of each text file for the daemon to serve. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 import { build } from 'vite';
+import { recordContents } from './contents.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const site = join(root, 'apps/console/dist/site');
 /** Level 11 saves 8 % more and takes ten times as long. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
 
-await build({
+const result = await build({
   configFile: false,
   root: join(root, 'apps/console'),
   base: '/ui/',
@@ -27,6 +28,16 @@ await build({
     rolldownOptions: { checks: { moduleLevelDirective: false } },
   },
 });
+const sources = [result]
+  .flat()
+  .flatMap((one) => ('output' in one ? one.output : []))
+  .flatMap((file) => (file.type === 'chunk' ? file.moduleIds : file.originalFileNames))
+  // Modules that the bundler has generated.
+  .filter((id) => !id.startsWith('\0'));
+recordContents(
+  'console',
+  sources.map((path) => resolve(root, 'apps/console', path)),
+);
 
 for (const name of readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((path) => /\.(html|js|css|svg)$/.test(path))) {
   const content = readFileSync(join(site, name));

@@ -5,7 +5,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { asAscii } from './ascii.mjs';
-import { makeCodeCaches } from './daemon-caches.mjs';
+import { bundledFiles, recordContents } from './contents.mjs';
+import { LAUNCHED, makeCodeCaches } from './daemon-caches.mjs';
 
 /** Loaded by name at run time, or never: parts of the frameworks we do not use and native add-ons. */
 const external = [
@@ -126,9 +127,8 @@ const ENTRIES = {
   // Beside the daemon, whose threads and native add-ons it uses.
   'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };
-/** The bundles that the launcher loads, each with a code cache. */
-const LAUNCHED = ['incusd-main', 'incusd-raft'];
 
+const files = [];
 for (const [entry, outfile] of Object.entries(ENTRIES)) {
   const result = await build({
     entryPoints: [entry],
@@ -139,6 +139,7 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
     format: 'cjs',
     target: 'node20',
     external,
+    metafile: true,
     plugins: [unused, deferred],
     define: { 'import.meta.url': '__bundleUrl', 'import.meta.dirname': '__dirname' },
     // No source map: reading one of this size for a single stack trace would cost the daemon 150 MiB for good.
@@ -151,10 +152,12 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
     logLevel: 'warning',
     banner: { js: "const __bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
   });
+  files.push(...bundledFiles(result.metafile));
   for (const warning of result.warnings) console.warn(warning.text);
   const code = asAscii(readFileSync(outfile, 'utf8'));
   // The module wrapper is added here, so that the launcher need not copy six megabytes at each start.
   const isLaunched = LAUNCHED.some((name) => outfile === `${dist}/${name}.cjs`);
   writeFileSync(outfile, isLaunched ? `(function (exports, require, module, __filename, __dirname) {${code}\n})` : code);
 }
-await makeCodeCaches(dist, LAUNCHED);
+recordContents('daemon', files);
+await makeCodeCaches(dist);

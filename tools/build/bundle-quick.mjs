@@ -1,12 +1,14 @@
 /**
- * Builds `apps/incus/dist/incus-quick`, which runs most short commands without Node, and the code for it. Needs QuickJS: installed
- * from conda-forge where `micromamba` is, or in the directory that `QUICKJS` names. Without it `incus` starts Node for every command,
- * and `npm run package` refuses to pack the client.
+ * Builds `apps/incus/dist/incus-quick`, which runs most short commands without Node, and the code for it. Needs QuickJS: the pinned one,
+ * or the one in the directory that `QUICKJS` names. Without it `incus` starts Node for every command.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
+import { installIfAvailable } from '../downloads/install.mjs';
+import { bundledFiles, recordContents } from './contents.mjs';
+import { hardeningFlags, STATIC_PIE } from './hardening.mjs';
 
 const root = join(import.meta.dirname, '../..');
 const source = join(root, 'apps/incus/src');
@@ -39,12 +41,9 @@ const REPLACED = {
   './websocket.js': 'quick/websocket.ts',
 };
 
-/** The bytecode format and the C interface differ between releases. */
-const QUICKJS_VERSION = '2025.09.13';
-
-const quickjs = findQuickjs();
+const quickjs = process.env.QUICKJS ?? installIfAvailable('quickjs', console.error);
 if (quickjs === undefined) {
-  console.log('build: no QuickJS here (micromamba, or QUICKJS=DIR), so that every command starts Node');
+  console.log('build: no QuickJS, so every command starts Node. To use your own, set QUICKJS=DIRECTORY');
   for (const name of ['incus-quick', 'incus-quick.code']) rmSync(join(dist, name), { force: true });
 } else {
   const fresh = mkdtempSync(join(dist, 'quick-'));
@@ -61,34 +60,26 @@ if (quickjs === undefined) {
   }
 }
 
-function findQuickjs() {
-  if (process.env.QUICKJS !== undefined) return process.env.QUICKJS;
-  const folder = join(root, '.build/quickjs');
-  const records = join(folder, 'conda-meta');
-  const isThere = () => existsSync(records) && readdirSync(records).some((name) => name.startsWith(`quickjs-${QUICKJS_VERSION}-`));
-  if (isThere()) return folder;
-  rmSync(folder, { recursive: true, force: true });
-  const wanted = ['--override-channels', '--channel', 'conda-forge', `quickjs==${QUICKJS_VERSION}`];
-  try {
-    execFileSync('micromamba', ['create', '--yes', '--quiet', '--no-deps', '--prefix', folder, ...wanted], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    });
-  } catch (error) {
-    const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
-    if (code !== 'ENOENT') console.error(`build: micromamba could not install QuickJS ${QUICKJS_VERSION}: ${message}`);
-  }
-  return isThere() ? folder : undefined;
-}
-
 /** @param {string} quickjs @param {string} target */
 function compileProgram(quickjs, target) {
-  const flags = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror', '-static', '-s', `-DWORDS=" ${WORDS.join(' ')} "`];
+  const flags = ['-std=gnu11', '-Wall', '-Wextra', '-Werror', '-Wl,--strip-debug', `-DWORDS=" ${WORDS.join(' ')} "`];
   // Its header declares constants that not every program uses.
   const include = ['-isystem', join(quickjs, 'include')];
   const library = join(quickjs, 'lib/quickjs/libquickjs.a');
   execFileSync(
     process.env.CC ?? 'cc',
-    [...flags, ...include, '-o', target, join(root, 'apps/incus/native/quick.c'), library, '-lm', '-pthread'],
+    [
+      ...flags,
+      ...hardeningFlags(),
+      ...STATIC_PIE,
+      ...include,
+      '-o',
+      target,
+      join(root, 'apps/incus/native/quick.c'),
+      library,
+      '-lm',
+      '-pthread',
+    ],
     {
       stdio: 'inherit',
     },
@@ -97,7 +88,8 @@ function compileProgram(quickjs, target) {
 
 /** @param {string} outfile */
 async function bundle(outfile) {
-  await build({
+  const { metafile } = await build({
+    metafile: true,
     absWorkingDir: root,
     entryPoints: [join(source, 'quick/main.ts')],
     outfile,
@@ -112,6 +104,7 @@ async function bundle(outfile) {
     logLevel: 'warning',
     plugins: [{ name: 'quick', setup: replaceModules }],
   });
+  recordContents('quick', bundledFiles(metafile));
 }
 
 /**

@@ -9,20 +9,23 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 60_000;
+const LAUNCHER = join(import.meta.dirname, '../../bin/incusd');
+/** The bundles that the launcher loads, each with a code cache. */
+export const LAUNCHED = ['incusd-main', 'incusd-raft'];
 
 /**
  * Runs the daemon on fake drivers in a temporary directory. A failure is only a warning, because the caches only save time.
  * @param {string} dist The directory of the bundles.
- * @param {readonly string[]} names The bundles, without their extension.
+ * @param {string} node The caches fit only this Node.
  */
-export async function makeCodeCaches(dist, names) {
-  const caches = names.map((name) => `${name}.cache`);
+export async function makeCodeCaches(dist, node = process.execPath) {
+  const caches = LAUNCHED.map((name) => `${name}.cache`);
   // The old caches belong to the old bundles. Without them, the next build also tries again.
   for (const cache of caches) rmSync(join(dist, cache), { force: true });
   const directory = mkdtempSync(join(tmpdir(), 'incusd-'));
   try {
-    await runDaemon(dist, directory);
+    await runDaemon(node, dist, directory);
     for (const cache of caches) {
       if (existsSync(join(directory, cache))) {
         copyFileSync(join(directory, cache), join(dist, `${cache}.new`));
@@ -34,14 +37,14 @@ export async function makeCodeCaches(dist, names) {
   }
 }
 
-/** @param {string} dist @param {string} directory Gets the state, the log and the caches. */
-async function runDaemon(dist, directory) {
+/** @param {string} node @param {string} dist @param {string} directory Gets the state, the log and the caches. */
+async function runDaemon(node, dist, directory) {
   const log = join(directory, 'log');
   const state = join(directory, 'state');
   // V8 accepts a cache only under the same flags.
-  const flags = /^exec "\$node" (.*?) "\$main"/m.exec(readFileSync('bin/incusd', 'utf8'))?.[1]?.split(' ');
+  const flags = /^exec "\$node" (.*?) "\$main"/m.exec(readFileSync(LAUNCHER, 'utf8'))?.[1]?.split(' ');
   if (flags === undefined) throw new Error('Could not find the flags for Node in bin/incusd');
-  const daemon = spawn(process.execPath, [...flags, `${dist}/incusd.cjs`, '--fake', '--verbose', '--logfile', log], {
+  const daemon = spawn(node, [...flags, `${dist}/incusd.cjs`, '--fake', '--verbose', '--logfile', log], {
     env: { ...process.env, INCUS_DIR: state, INCUSD_CODE_CACHE: directory },
     stdio: 'ignore',
   });

@@ -4,7 +4,8 @@
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
+import { contentsFile } from './contents.mjs';
 import { updateModules } from './modules.mjs';
 import { Stamp } from './stamp.mjs';
 
@@ -12,7 +13,15 @@ const root = join(import.meta.dirname, '../..');
 
 /** The client may not import these. Every other package counts as its input, so a new library needs no entry here. */
 const SERVER_PACKAGES = ['apps/incusd', 'apps/lxd-to-incus', 'libs/cluster', 'libs/db', 'libs/drivers', 'libs/scheduler'];
-const COMMON_INPUTS = ['bin', 'tools/build', 'package.json', 'package-lock.json', 'node_modules/.package-lock.json', 'tsconfig.base.json'];
+const COMMON_INPUTS = [
+  'bin',
+  'tools/build',
+  'tools/downloads',
+  'package.json',
+  'package-lock.json',
+  'node_modules/.package-lock.json',
+  'tsconfig.base.json',
+];
 const CONSOLE = 'apps/console';
 const packages = ['apps', 'libs']
   .flatMap((parent) => readdirSync(join(root, parent)).map((name) => `${parent}/${name}`))
@@ -23,24 +32,28 @@ const BUNDLES = [
   {
     name: 'web console',
     script: 'bundle-console.mjs',
+    contents: 'console',
     inputs: [CONSOLE, 'libs/base', 'libs/api', 'libs/client'],
     outputs: [`${CONSOLE}/dist/site/index.html`],
   },
   {
     name: 'command line',
     script: 'bundle-cli.mjs',
+    contents: 'cli',
     inputs: clientPackages,
     outputs: ['incus.cjs', 'incus-main.cjs', 'incus-main.cache'].map((name) => `apps/incus/dist/${name}`),
   },
   {
     name: 'commands without Node',
     script: 'bundle-quick.mjs',
+    contents: 'quick',
     inputs: clientPackages,
     outputs: ['incus-quick', 'incus-quick.code'].map((name) => `apps/incus/dist/${name}`),
   },
   {
     name: 'daemon',
     script: 'bundle-daemon.mjs',
+    contents: 'daemon',
     inputs: packages,
     outputs: [
       'incusd.cjs',
@@ -78,10 +91,10 @@ for (const { name, script, stamp } of bundles) {
 }
 
 /** @param {(typeof BUNDLES)[number]} bundle */
-function stampOf({ script, inputs, outputs, withPages }) {
+function stampOf({ script, inputs, outputs, contents, withPages }) {
   return new Stamp(join(root, '.build/stamps', script.replace('.mjs', '')), {
     inputs: [...COMMON_INPUTS, ...inputs].map((path) => join(root, path)),
-    outputs: outputs.map((path) => join(root, path)),
+    outputs: [...outputs, ...(contents === undefined ? [] : [contentsFile(contents)])].map((path) => resolve(root, path)),
     settings: [process.version, process.arch, process.env.NODE_OPTIONS, process.env.CC, process.env.QUICKJS],
     withPages,
   });

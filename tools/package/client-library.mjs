@@ -12,9 +12,8 @@ const library = join(root, 'libs/client');
 
 /**
  * @param {string} out The directory for the tarball.
- * @returns The path of the tarball.
  */
-export const packClientLibrary = (out) => packNpm(stageClientLibrary(), out);
+export const packClientLibrary = (out) => packNpm(stageClientLibrary(), out, []);
 
 /** Lays out the package as it is installed. @returns Its directory. */
 export function stageClientLibrary() {

@@ -1,56 +1,51 @@
 /**
  * Debian packages of what `npm run build` made: `incus-ts` (daemon), `incus-ts-client` (command line) and `incus-ts-node`
- * (the Node they were built with; `docs/decisions/0015-packages-bring-their-node.md`). The tree below /usr/lib/incus-ts has
+ * (the pinned Node; `docs/decisions/0015-packages-bring-their-node.md`). The tree below /usr/lib/incus-ts has
  * the same shape as this repository, so that the same launchers work in both.
  *
  * Packing one build twice gives the same bytes: times are those of the last commit, owners and modes are set.
  */
 import { execFileSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import {
-  chmodSync,
-  existsSync,
-  lstatSync,
-  lutimesSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { RESTIC, RESTIC_COPYRIGHT, RESTIC_MIN } from '../restic.mjs';
+import { makeClientCache } from '../build/client-cache.mjs';
+import { LAUNCHED, makeCodeCaches } from '../build/daemon-caches.mjs';
+import { install, licencesOf } from '../downloads/install.mjs';
+import { findPin } from '../downloads/pins.mjs';
+import { fetchRestic, RESTIC, RESTIC_COPYRIGHT } from '../restic.mjs';
+import { VERSION } from '../version.mjs';
+import { addCodeCaches } from './code-caches.mjs';
+import { bundledComponents, component, pinnedComponents, resticComponents, staticLibc } from './components.mjs';
 import { thirdParties } from './licences.mjs';
 import { root } from './place.mjs';
+import { RUNTIME, RUNTIME_MAJOR, runtimeFiles, runtimeVersion } from './runtime.mjs';
+import { sourceSeconds } from './source-date.mjs';
+import { sqliteAddon, sqliteVersion } from './sqlite-addon.mjs';
+import { HOME, Stage } from './stage.mjs';
 
 /**
  * @typedef {object} Recipe
  * @property {string} summary
  * @property {string} details
- * @property {(stage: Stage) => void} fill
+ * @property {(stage: Stage) => void | Promise<void>} fill
  * @property {() => string} [version] The default is the project's version.
- * @property {() => string} [copyright] The path of the licence. The default is the project's.
+ * @property {() => string} [copyright] The text of the licence. The default is the project's.
  * @property {(version: string) => string[]} [depends]
  * @property {Record<string, string>} [fields] More fields for the control file.
  * @property {readonly string[]} [scripts] Maintainer scripts in deploy/debian.
  * @property {readonly string[]} [conffiles]
  */
 
-const HOME = 'usr/lib/incus-ts';
 const MAINTAINER = 'The incus-ts developers <incus-ts@localhost>';
 /** zstd at this level takes a sixth of the time of xz, for a quarter more bytes. */
 const COMPRESSION = ['-Zzstd', '-z9'];
-const nodeMajor = Number(process.versions.node.split('.')[0]);
 /** @param {string} program @param {...string} args */
 const run = (program, ...args) => execFileSync(program, args, { cwd: root, encoding: 'utf8' }).trim();
 
 /** Native add-ons and what they load; everything else is in the bundles. */
 const ADDONS = {
-  'better-sqlite3': /^(package\.json|LICENSE|lib\/.*|build\/Release\/better_sqlite3\.node)$/,
+  'better-sqlite3': /^(package\.json|LICENSE|lib\/.*)$/,
   bindings: /^(package\.json|LICENSE\.md|bindings\.js)$/,
   'file-uri-to-path': /^(package\.json|LICENSE|index\.js)$/,
   koffi: /^(package\.json|LICENSE\.txt|(index|indirect)\.c?js|src\/koffi\/.*\.c?js)$/,
@@ -85,7 +80,7 @@ function workFolder() {
 function client(...args) {
   const home = join(workFolder(), 'client-home');
   mkdirSync(home, { recursive: true });
-  const env = { PATH: process.env.PATH, INCUS_CONF: home, INCUS_DIR: home, SOURCE_DATE_EPOCH: String(commitSeconds()) };
+  const env = { PATH: process.env.PATH, INCUS_CONF: home, INCUS_DIR: home, SOURCE_DATE_EPOCH: String(sourceSeconds()) };
   return execFileSync(process.execPath, [join(root, 'apps/incus/dist/incus.cjs'), ...args], { env, stdio: ['ignore', 'pipe', 'ignore'] });
 }
 
@@ -105,23 +100,28 @@ const OF_SERVERS = /^(lxc|uidmap|dnsmasq-base|nftables)\b/;
 const PACKAGES = {
   'incus-ts-node': {
     summary: 'Node.js for Incus in TypeScript',
-    details: 'The Node.js that daemon and command line were built and tested with. Nothing else uses it.',
-    version: () => process.versions.node,
-    copyright: nodeCopyright,
-    fill: (stage) => stage.add(realpathSync(process.execPath), `${HOME}/bin/node`, 0o755),
+    details: 'The Node.js that runs the daemon and the command line. Nothing else uses it.',
+    version: runtimeVersion,
+    copyright: () => licencesOf(RUNTIME),
+    fill(stage) {
+      for (const file of runtimeFiles()) stage.add(join(install(RUNTIME), file), `${HOME}/${file}`, file === 'bin/node' ? 0o755 : 0o644);
+      stage.components.push(...pinnedComponents(RUNTIME));
+    },
   },
   'incus-ts-client': {
     summary: 'Incus in TypeScript: command line',
     details: 'The command "incus" for system containers, here and on other servers. Works with every server of the Incus API.',
-    depends: () => [nodeDependency],
+    depends: () => [nodeDependency()],
     fields: { Provides: 'incus-client', Conflicts: 'incus-client', Replaces: 'incus-client' },
-    fill(stage) {
-      for (const name of ['incus.cjs', 'incus-main.cjs', 'incus-main.cache'])
-        stage.add(`apps/incus/dist/${name}`, `${HOME}/apps/incus/dist/${name}`);
+    async fill(stage) {
+      for (const name of ['incus.cjs', 'incus-main.cjs']) stage.add(`apps/incus/dist/${name}`, `${HOME}/apps/incus/dist/${name}`);
+      await addCodeCaches(stage, `${HOME}/apps/incus/dist`, ['incus-main'], makeClientCache);
+      stage.components.push(...bundledComponents('cli'));
       if (existsSync(join(root, 'apps/incus/dist/incus-quick'))) {
         for (const name of ['incus-quick', 'incus-quick.code'])
           stage.add(`apps/incus/dist/${name}`, `${HOME}/apps/incus/dist/${name}`, name === 'incus-quick' ? 0o755 : 0o644);
         stage.add('deploy/licences/quickjs.txt', 'usr/share/doc/incus-ts-client/quickjs.txt');
+        stage.components.push(...bundledComponents('quick'), ...quickjsComponents(), staticLibc());
       }
       stage.add('bin/incus', `${HOME}/bin/incus`, 0o755);
       stage.link('../lib/incus-ts/bin/incus', 'usr/bin/incus');
@@ -138,10 +138,9 @@ const PACKAGES = {
     details:
       'Runs system containers, networks and storage on this host, alone or as a member of a cluster, and serves the Incus API to this and other command lines, Terraform, Ansible and Prometheus.',
     depends: (version) => [
-      nodeDependency,
+      nodeDependency(),
       `incus-ts-client (= ${version})`,
       ...DAEMON_DEPENDENCIES.map((wanted) => (OF_SERVERS.test(wanted) ? `${wanted} | ${WITNESS_PACKAGE}` : wanted)),
-      ...(existsSync(RESTIC) ? [] : [`restic (>= ${RESTIC_MIN}) | ${WITNESS_PACKAGE}`]),
     ],
     fields: {
       Recommends: 'lxcfs, btrfs-progs, openssh-client, skopeo, umoci',
@@ -150,9 +149,7 @@ const PACKAGES = {
       // The others have a command "lxd-to-incus", too.
       Replaces: 'incus-base, incus-extra, incus-tools',
     },
-    fill(stage) {
-      // The build continues without the code cache where it cannot be made: it saves time at a start, nothing else.
-      const caches = ['incusd-main.cache', 'incusd-raft.cache'].filter((name) => existsSync(join(root, 'apps/incusd/dist', name)));
+    async fill(stage) {
       for (const name of [
         'incusd.cjs',
         'incusd-main.cjs',
@@ -161,7 +158,6 @@ const PACKAGES = {
         'incusd-etcd.cjs',
         'incusd-webauthn.cjs',
         'lxd-to-incus.cjs',
-        ...caches,
       ])
         stage.add(`apps/incusd/dist/${name}`, `${HOME}/apps/incusd/dist/${name}`);
       for (const site of ['apps/console/dist/site', 'apps/incusd/dist/manual']) stage.addFolder(site, `${HOME}/${site}`);
@@ -174,11 +170,14 @@ const PACKAGES = {
       stage.add('bin/lxd-to-incus', `${HOME}/bin/lxd-to-incus`, 0o755);
       stage.link('../lib/incus-ts/bin/lxd-to-incus', 'usr/bin/lxd-to-incus');
       stage.add('.build/native/incus-sidecar', `${HOME}/incus-sidecar`, 0o755);
-      if (existsSync(RESTIC)) {
-        stage.add(RESTIC, `${HOME}/restic`, 0o755);
-        stage.add(RESTIC_COPYRIGHT, 'usr/share/doc/incus-ts/restic.txt');
-      }
+      if (!fetchRestic(console.error)) throw new Error('Could not download restic, which the package incus-ts contains');
+      stage.add(RESTIC, `${HOME}/restic`, 0o755);
+      stage.add(RESTIC_COPYRIGHT, 'usr/share/doc/incus-ts/restic.txt');
       for (const [name, wanted] of Object.entries(ADDONS)) stage.addModule(name, wanted);
+      stage.add(sqliteAddon(), `${HOME}/node_modules/better-sqlite3/build/Release/better_sqlite3.node`);
+      await addCodeCaches(stage, `${HOME}/apps/incusd/dist`, LAUNCHED, makeCodeCaches);
+      stage.components.push(...bundledComponents('daemon', 'console'), ...resticComponents(RESTIC), staticLibc());
+      stage.components.push(component('generic', 'sqlite', sqliteVersion(), 'blessing'));
       for (const unit of ['incusd.service', 'incusd.socket']) stage.add(`deploy/systemd/${unit}`, `lib/systemd/system/${unit}`);
       stage.add('deploy/debian/sysusers.conf', 'usr/lib/sysusers.d/incus-ts.conf');
       stage.add('deploy/debian/sysctl.conf', 'usr/lib/sysctl.d/50-incus-ts.conf');
@@ -200,32 +199,35 @@ const PACKAGES = {
 };
 
 /** Add-ons are made for one major version of Node. */
-const nodeDependency = `incus-ts-node (>= ${nodeMajor}), incus-ts-node (<< ${nodeMajor + 1})`;
+const nodeDependency = () => `incus-ts-node (>= ${runtimeVersion()}), incus-ts-node (<< ${RUNTIME_MAJOR + 1})`;
+
+/** The version of a QuickJS that the builder has supplied is unknown. */
+const quickjsComponents = () =>
+  process.env.QUICKJS === undefined && findPin('quickjs') !== undefined
+    ? pinnedComponents('quickjs')
+    : [{ name: 'quickjs', purl: 'pkg:generic/quickjs' }];
 
 export const DEBIAN_PACKAGES = Object.keys(PACKAGES);
 
 /** Higher with every commit: each build is an upgrade of those before it. */
 function commitVersion() {
-  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  return `${version}+${new Date(commitSeconds() * 1000).toISOString().slice(0, 16).replace(/[-:]/g, '').replace('T', '.')}`;
+  return `${VERSION}+${new Date(sourceSeconds() * 1000).toISOString().slice(0, 16).replace(/[-:]/g, '').replace('T', '.')}`;
 }
-
-const commitSeconds = () => Number(process.env.SOURCE_DATE_EPOCH ?? run('git', 'log', '-1', '--format=%ct'));
 
 /**
  * @param {string} name
  * @param {string} out The directory for the package.
  * @param {string} ourVersion The version of daemon and client. The default comes from the last commit.
- * @returns The path of the package.
+ * @returns {Promise<import('./sbom.mjs').Artifact>}
  */
-export function packDebian(name, out, ourVersion = commitVersion()) {
+export async function packDebian(name, out, ourVersion = commitVersion()) {
   const recipe = PACKAGES[name];
   if (recipe === undefined) throw new Error(`Unknown Debian package "${name}"`);
   const version = recipe.version?.() ?? ourVersion;
   const architecture = run('dpkg', '--print-architecture');
   const stage = new Stage(join(workFolder(), name));
-  recipe.fill(stage);
-  stage.add(recipe.copyright?.() ?? 'LICENSE', `usr/share/doc/${name}/copyright`);
+  await recipe.fill(stage);
+  stage.write(recipe.copyright?.() ?? readFileSync(join(root, 'LICENSE')), `usr/share/doc/${name}/copyright`);
   const control = stage.control({
     ...{ Package: name, Version: version, Architecture: architecture, Maintainer: MAINTAINER, Section: 'admin', Priority: 'optional' },
     Depends: [...(recipe.depends?.(version) ?? []), ...stage.libraries()].join(', '),
@@ -235,133 +237,13 @@ export function packDebian(name, out, ourVersion = commitVersion()) {
   for (const script of recipe.scripts ?? []) stage.add(`deploy/debian/${script}`, `DEBIAN/${script}`, 0o755);
   if (recipe.conffiles !== undefined) stage.write(`${recipe.conffiles.join('\n')}\n`, 'DEBIAN/conffiles');
   stage.write(control, 'DEBIAN/control');
-  stage.setTimes(commitSeconds());
+  stage.setTimes(sourceSeconds());
   mkdirSync(out, { recursive: true });
   const file = join(out, `${name}_${version}_${architecture}.deb`);
-  const env = { ...process.env, SOURCE_DATE_EPOCH: String(commitSeconds()) };
+  const env = { ...process.env, SOURCE_DATE_EPOCH: String(sourceSeconds()) };
   execFileSync('dpkg-deb', ['--root-owner-group', ...COMPRESSION, '--build', stage.folder, file], {
     env,
     stdio: ['ignore', 'ignore', 'inherit'],
   });
-  return file;
-}
-
-/** The tree that becomes a package. */
-class Stage {
-  /**
-   * The ELF files, whose shared libraries become dependencies.
-   * @type {string[]}
-   */
-  binaries = [];
-
-  /** @param {string} folder */
-  constructor(folder) {
-    this.folder = folder;
-    rmSync(folder, { recursive: true, force: true });
-    this.makeFolder('DEBIAN');
-  }
-
-  /** @param {string} path */
-  makeFolder(path) {
-    if (path === '.' || existsSync(join(this.folder, path))) return;
-    this.makeFolder(dirname(path));
-    mkdirSync(join(this.folder, path), { mode: 0o755, recursive: true });
-    chmodSync(join(this.folder, path), 0o755);
-  }
-
-  /**
-   * An empty directory beside the tree.
-   * @param {string} name
-   */
-  scratch(name) {
-    const folder = join(this.folder, '..', name);
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder);
-    return folder;
-  }
-
-  /** @param {string} source @param {string} target */
-  add(source, target, mode = 0o644) {
-    const from = join(source.startsWith('/') ? '/' : root, source);
-    if (!existsSync(from)) throw new Error(`${source} is missing: run 'npm run build' first`);
-    this.write(readFileSync(from), target, mode);
-  }
-
-  /** @param {string | Buffer} content @param {string} target */
-  write(content, target, mode = 0o644) {
-    this.makeFolder(dirname(target));
-    const path = join(this.folder, target);
-    writeFileSync(path, content);
-    chmodSync(path, mode);
-    if (typeof content !== 'string' && content.toString('latin1', 0, 4) === '\x7fELF') this.binaries.push(path);
-  }
-
-  /** @param {string} to @param {string} target */
-  link(to, target) {
-    this.makeFolder(dirname(target));
-    symlinkSync(to, join(this.folder, target));
-  }
-
-  /** @param {string} source @param {string} target @param {(path: string) => boolean} isWanted */
-  addFolder(source, target, isWanted = () => true) {
-    const from = join(root, source);
-    if (!existsSync(from)) throw new Error(`${source} is missing: run 'npm run build' first`);
-    for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
-      const path = relative(from, join(entry.parentPath ?? entry.path, entry.name));
-      if (entry.isFile() && isWanted(path)) this.add(join(source, path), join(target, path));
-    }
-  }
-
-  /** @param {string} name @param {RegExp} wanted */
-  addModule(name, wanted) {
-    this.addFolder(`node_modules/${name}`, `${HOME}/node_modules/${name}`, (path) => wanted.test(path));
-  }
-
-  /** The packages of the shared libraries that our programs load. */
-  libraries() {
-    if (this.binaries.length === 0) return [];
-    const work = join(this.folder, '../shlibdeps');
-    mkdirSync(join(work, 'debian'), { recursive: true });
-    writeFileSync(join(work, 'debian/control'), 'Source: incus-ts\n\nPackage: incus-ts\nArchitecture: any\n');
-    const args = ['-O', '--warnings=0', ...this.binaries.map((path) => `-e${path}`)];
-    const found = execFileSync('dpkg-shlibdeps', args, { cwd: work, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-    return /^shlibs:Depends=(.*)$/m.exec(found)?.[1]?.split(', ') ?? [];
-  }
-
-  /** @param {Record<string, string>} fields */
-  control(fields) {
-    const kilobytes = this.files().reduce((sum, path) => sum + Math.ceil(lstatSync(path).size / 1024), 0);
-    const sums = this.files().filter((path) => lstatSync(path).isFile());
-    /** @param {string} path */
-    const line = (path) => `${createHash('md5').update(readFileSync(path)).digest('hex')}  ${relative(this.folder, path)}\n`;
-    this.write(sums.map(line).join(''), 'DEBIAN/md5sums');
-    return Object.entries({ 'Installed-Size': String(kilobytes), ...fields })
-      .filter(([, value]) => value !== '')
-      .map(([name, value]) => `${name}: ${value}\n`)
-      .join('');
-  }
-
-  files() {
-    return readdirSync(this.folder, { recursive: true })
-      .map(String)
-      .filter((path) => !path.startsWith('DEBIAN'))
-      .sort()
-      .map((path) => join(this.folder, path))
-      .filter((path) => !lstatSync(path).isDirectory());
-  }
-
-  /** @param {number} seconds */
-  setTimes(seconds) {
-    const paths = readdirSync(this.folder, { recursive: true }).map((path) => join(this.folder, String(path)));
-    // Deepest first, because a change inside a directory updates its time.
-    for (const path of [...paths, this.folder].sort((a, b) => b.length - a.length)) lutimesSync(path, seconds, seconds);
-  }
-}
-
-/** Finds Node's licence, whether Node came from a package or from an archive. */
-function nodeCopyright() {
-  const places = ['/usr/share/doc/nodejs/copyright', join(dirname(realpathSync(process.execPath)), '../LICENSE')];
-  const found = places.find((path) => existsSync(path));
-  if (found === undefined) throw new Error(`Could not find the licence of ${process.execPath}, which must be distributed with it`);
-  return found;
+  return { file, name, version, components: stage.components };
 }

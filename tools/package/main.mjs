@@ -2,8 +2,9 @@
  * `npm run package [-- WHAT...] [--out FOLDER] [--version VERSION]`: builds what others install, into `dist/`, and prints the
  * paths. WHAT is `client-library` (npm) or a Debian package: `incus-ts` (daemon), `incus-witness`, `incus-ts-client` (command line),
  * `incus-ts-node`. All of these when nothing is named. Packs what the last `npm run build` made.
+ * Each package gets an SBOM beside it, and a line in SHA256SUMS.
  *
- * `incus-ts-client` is refused if the build had no QuickJS, unless `--quickjs-optional` is given.
+ * `incus-ts-client` is refused if the build could not download QuickJS, unless `--quickjs-optional` is given.
  *
  * By name only:
  * - `client-branch` commits the library to the branch `client-library`, of this repository or of the one that `--repository`
@@ -14,12 +15,16 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { fetchRestic, RESTIC_MIN } from '../restic.mjs';
+import { findPin } from '../downloads/pins.mjs';
+import { hasProgram } from '../has-program.mjs';
 import { commitClientBranch } from './client-branch.mjs';
 import { packClientLibrary } from './client-library.mjs';
 import { packClientExecutables, packClientNpm } from './client-program.mjs';
 import { DEBIAN_PACKAGES, packDebian } from './debian.mjs';
 import { root } from './place.mjs';
+import { writeChecksums, writeSbom } from './sbom.mjs';
+
+/** @import { Artifact } from './sbom.mjs' */
 
 const options = /** @type {const} */ ({
   out: { type: 'string', default: join(root, 'dist') },
@@ -34,11 +39,14 @@ const KINDS = {
   ...Object.fromEntries(DEBIAN_PACKAGES.map((name) => [name, () => packDebian(name, out, values.version)])),
 };
 const BY_NAME_ONLY = {
-  'client-branch': () => commitClientBranch(resolve(values.repository)),
+  'client-branch': () => {
+    console.log(commitClientBranch(resolve(values.repository)));
+    return [];
+  },
   'client-npm': () => packClientNpm(out),
   'client-executables': () => packClientExecutables(out),
 };
-/** @type {Record<string, () => string>} */
+/** @type {Record<string, () => Artifact | Artifact[] | Promise<Artifact>>} */
 const all = { ...KINDS, ...BY_NAME_ONLY };
 const unknown = positionals.filter((name) => !Object.hasOwn(all, name));
 if (unknown.length > 0) {
@@ -46,11 +54,23 @@ if (unknown.length > 0) {
   process.exit(2);
 }
 const wanted = positionals.length > 0 ? positionals : Object.keys(KINDS);
-if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !existsSync(join(root, 'apps/incus/dist/incus-quick'))) {
-  console.error(`package: the build has no QuickJS, so every command of the client would start Node and take about 50 ms longer.
-Install micromamba or set QUICKJS=DIRECTORY, then run "npm run build" again. To pack without it, add --quickjs-optional.`);
+const missing = ['dpkg-deb', 'dpkg-shlibdeps', 'objdump', process.env.CC ?? 'cc', process.env.CXX ?? 'c++'].filter(
+  (name) => !hasProgram(name),
+);
+if (missing.length > 0 && wanted.some((name) => DEBIAN_PACKAGES.includes(name))) {
+  console.error(`package: Debian packages need ${missing.join(', ')}. Run "apt-get install build-essential"`);
   process.exit(1);
 }
-if (wanted.includes('incus-ts') && !fetchRestic(console.error))
-  console.error(`package: incus-ts has no restic of its own and depends on restic ${RESTIC_MIN}, which Debian 12 and Ubuntu 24.04 lack`);
-for (const name of wanted) console.log(all[name]?.());
+if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !existsSync(join(root, 'apps/incus/dist/incus-quick'))) {
+  console.error('package: the build has no QuickJS, so every command of the client starts Node, which is slower');
+  if (findPin('quickjs') !== undefined) {
+    console.error('Run "npm run build" again with network access, or with QUICKJS=DIRECTORY. To pack without it, add --quickjs-optional');
+    process.exit(1);
+  }
+}
+for (const name of wanted)
+  for (const artifact of [(await all[name]?.()) ?? []].flat()) {
+    writeSbom(artifact);
+    console.log(artifact.file);
+  }
+if (wanted.some((name) => name !== 'client-branch')) writeChecksums(out);

@@ -22,10 +22,12 @@ export const PREPARATIONS = [
   { name: 'container image', needs: ['test packages'] },
   { name: 'VM image', needs: ['stock programs'] },
   { name: 'Debian hosts', needs: ['container image', 'npm packages'] },
+  { name: 'packaged Node', needs: ['npm packages', 'restic', 'build'] },
   { name: 'released packages', needs: ['test packages', 'npm packages', 'build'] },
   { name: 'released daemon', needs: ['test packages', 'npm packages', 'build'] },
 
   { name: 'Debian 13 host', needs: ['Debian hosts'] },
+  { name: 'build hosts', needs: ['Debian 13 host'] },
   { name: 'backup servers', needs: ['test packages'] },
   { name: 'other QEMUs', needs: ['VM image'], installs: ['qemu-system-arm', 'qemu-efi-aarch64'] },
   { name: 'Debian VM image', needs: ['container image', 'other QEMUs', 'build'] },

@@ -61,7 +61,7 @@ const STEPS = {
     return { unavailable: isNewEnough('restic') ? [] : [`the tests of backups (no restic ${RESTIC_MIN} or newer)`] };
   },
   'S3 server'() {
-    return { unavailable: make('test/fixtures/garage.mjs') ? [] : ['the tests with an S3 server (micromamba could not install Garage)'] };
+    return { unavailable: make('test/fixtures/garage.mjs') ? [] : ['the tests with an S3 server (could not download Garage)'] };
   },
   'backup servers'() {
     return { unavailable: isDebian() && backupServers(cache, say) ? [] : ['the backups over SFTP and REST (no packages for this host)'] };
@@ -78,6 +78,12 @@ const STEPS = {
   },
   'Debian 13 host'() {
     make('test/installed/base.mjs', 'trixie');
+  },
+  'build hosts'() {
+    make('test/installed/builder.mjs');
+  },
+  'packaged Node'() {
+    make('tools/package/prefetch.mjs');
   },
   'released packages'() {
     make('test/installed/released.mjs');

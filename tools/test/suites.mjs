@@ -105,9 +105,9 @@ export const SUITES = [
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
   { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
-  onHost('installed', ['test/installed/'], 'Debian hosts', 'released packages'),
+  onHost('installed', ['test/installed/'], 'Debian hosts', 'packaged Node', 'released packages'),
   { ...onHost('conformance', ['test/conformance/']), needs: [...BUILT, 'stock programs'], needsRoot: false },
-  onHost('system', ['test/system/'], 'released daemon', 'S3 server'),
+  onHost('system', ['test/system/'], 'packaged Node', 'released daemon', 'S3 server'),
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
   forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
@@ -124,9 +124,10 @@ export const SUITES = [
   forRelease('replication', 'replication', daemon('replication/ healing/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-moments. live-migration. machine- vm-', VMS),
+  slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {
-    ...variant('debian-13', ['test/installed/installed.'], PACKAGES, 'Debian 13 host', 'released packages'),
+    ...variant('debian-13', ['test/installed/installed.'], PACKAGES, 'Debian 13 host', 'packaged Node', 'released packages'),
     environment: { INCUS_TEST_RELEASES: 'trixie' },
   },
   { ...variant('etcd', ETCD_TESTS, CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },

@@ -1,0 +1,9 @@
+/** `node tools/package/prefetch.mjs`: downloads and compiles what the Debian packages need, so that building and packing work offline. */
+import { install } from '../downloads/install.mjs';
+import { findPin } from '../downloads/pins.mjs';
+import { fetchRestic } from '../restic.mjs';
+import { sqliteAddon } from './sqlite-addon.mjs';
+
+if (findPin('quickjs') !== undefined) install('quickjs');
+if (!fetchRestic(console.error)) throw new Error('Could not download restic');
+sqliteAddon();
