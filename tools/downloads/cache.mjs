@@ -1,10 +1,16 @@
 /** Keeps downloaded and compiled programs for all checkouts of a user. */
 import { createHash } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
-export const CACHE = resolve(process.env.INCUS_BUILD_CACHE || join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'incus-ts'));
+export const CACHE = resolve(process.env.INCUS_BUILD_CACHE || defaultCache());
+
+/** A user without a home of its own, such as `nobody` or root under `sudo -E`, gets a cache in the checkout. */
+function defaultCache() {
+  const home = process.env.HOME ?? '';
+  if (!existsSync(home) || statSync(home).uid !== process.getuid?.()) return join(import.meta.dirname, '../../.build/cache');
+  return join(process.env.XDG_CACHE_HOME || join(home, '.cache'), 'incus-ts');
+}
 
 /** A short name for some content. @param {readonly (string | Buffer)[]} inputs */
 export const keyOf = (inputs) =>
