@@ -13,6 +13,8 @@ const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-v
 const README = 'README.md';
 const CONTENTS = 'docs/contents.md';
 const DECISIONS = 'docs/decisions/index.md';
+/** Files that are published as they are when a page links to them. */
+const DOWNLOAD = /^docs\/.*\.json$/;
 
 /**
  * @param {{ root: string, out: string, base: string }} place `root` has the README; `base` is the path of the site, with both slashes.
@@ -21,6 +23,12 @@ const DECISIONS = 'docs/decisions/index.md';
 export function writeManual({ root, out, base }, moved = MOVED) {
   const output = new Output(out, base);
   const sources = sourcesBelow(root);
+  /** Keeps its name, which programs rely on. @param {string} path @returns Its URL. */
+  const copy = (path) => {
+    const file = posix.relative('docs', path);
+    output.write(file, readFileSync(join(root, path)));
+    return `${base}${file}`;
+  };
   /** @param {string} from The Markdown file that has the link. */
   const linksOf = (from) => ({
     /** @param {string} href */
@@ -28,6 +36,7 @@ export function writeManual({ root, out, base }, moved = MOVED) {
       if (/^([a-z]+:|#)/.test(href)) return href;
       const [file = '', anchor] = href.split('#');
       const path = posix.join(posix.dirname(from), file);
+      if (DOWNLOAD.test(path)) return copy(path);
       const target = [path, posix.join(path, 'index.md')].find((candidate) => sources.has(candidate));
       return target && `${base}${fileOf(target)}${anchor === undefined ? '' : `#${anchor}`}`;
     },

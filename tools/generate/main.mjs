@@ -13,6 +13,7 @@ const GENERATORS = [
   { script: 'tools/generate/configuration.mjs', outputs: ['docs/reference/configuration.md'] },
   { script: 'tools/generate/conformance.mjs', outputs: ['docs/reference/conformance.md'] },
   { script: 'tools/generate/performance.mjs', outputs: ['docs/reference/performance.md'] },
+  { script: 'tools/generate/openapi/main.mjs', outputs: ['docs/reference/openapi.json'] },
 ];
 
 let stale = 0;

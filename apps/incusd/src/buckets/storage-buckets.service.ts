@@ -41,7 +41,7 @@ export class StorageBucketsService {
   ) {}
 
   /** The buckets of all members. @param isFull With keys and backups. */
-  async list(caller: Caller, pool: string, isFull: boolean): Promise<StorageBucket[]> {
+  async list(caller: Caller, pool: string, isFull: boolean): Promise<(StorageBucket | StorageBucketFull)[]> {
     return this.store.read((view) => {
       const project = projectOfBuckets(view, caller.allProjects ? { project: 'default' } : caller, pool);
       const isShown = listed(view, caller, 'storage.buckets');
@@ -51,7 +51,7 @@ export class StorageBucketsService {
     });
   }
 
-  async get(caller: Caller, named: NamedBucket, isFull: boolean): Promise<StorageBucket> {
+  async get(caller: Caller, named: NamedBucket, isFull: boolean): Promise<StorageBucket | StorageBucketFull> {
     return this.store.read((view) => this.render(caller, view, this.find(view, caller, named), isFull));
   }
 

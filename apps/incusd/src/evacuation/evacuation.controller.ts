@@ -32,7 +32,7 @@ export class EvacuationController {
 const BATCH_MAX = 1000;
 const BatchSchema = z.object({ instances: z.array(InstancesPostSchema) });
 
-const shown = ({ chosen, refused, compromise }: Placement): object => ({
+const shown = ({ chosen, refused, compromise }: Placement) => ({
   member: chosen ?? '',
   refused: Object.fromEntries(refused),
   compromise,

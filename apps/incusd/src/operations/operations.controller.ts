@@ -29,7 +29,7 @@ export class OperationsController {
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery, @QueryOf all: URLSearchParams): Promise<Reply> {
     refuseProjectOfAll(all);
-    const groups: Record<string, unknown[]> = {};
+    const groups: Record<string, (OperationRecord | string)[]> = {};
     // A member asks for what is here: it puts the lists together itself, and has what every member has.
     const isMember = caller.identity.kind === 'member';
     for (const operation of this.operations.list(caller)) {
@@ -41,9 +41,12 @@ export class OperationsController {
     return sync(Object.fromEntries(Object.entries(groups).sort(([a], [b]) => (a < b ? -1 : 1))));
   }
 
-  private async addOthers(caller: Caller, query: URLSearchParams, groups: Record<string, unknown[]>): Promise<void> {
+  private async addOthers(caller: Caller, query: URLSearchParams, groups: Record<string, (OperationRecord | string)[]>): Promise<void> {
     const path = `/1.0/operations?${query.toString()}`;
-    for (const answer of await this.peers.askAll<Record<string, unknown[]> | null>({ method: 'GET', path, timeoutMs: BUDGET_MS }, caller)) {
+    for (const answer of await this.peers.askAll<Record<string, (OperationRecord | string)[]> | null>(
+      { method: 'GET', path, timeoutMs: BUDGET_MS },
+      caller,
+    )) {
       if ('error' in answer) this.log.warn({ err: answer.error, member: answer.node.name }, 'could not list the operations of a member');
       else for (const [status, operations] of Object.entries(answer.value ?? {})) (groups[status] ??= []).push(...operations);
     }

@@ -122,7 +122,7 @@ export class InstancesService {
   }
 
   /** One instance. That of an offline member is shown only to callers that accept stale reads. */
-  async shown(record: InstanceRecord, isFull: boolean): Promise<Instance> {
+  async shown(record: InstanceRecord, isFull: boolean): Promise<Instance | InstanceFull> {
     const remote = (await this.remote.ask([record], isFull)).get(record.id);
     return isFull ? this.full(record, remote) : this.render(record, remote);
   }

@@ -2,7 +2,7 @@ import { Controller, Delete, Get, Inject, Patch, Put } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { decode } from '@incus/api/values/decode.js';
-import type { InstanceNVRAMPatch } from '@incus/api/instances/nvram.js';
+import type { InstanceNVRAMPatch, InstanceNVRAMVariable } from '@incus/api/instances/nvram.js';
 import { InstanceNVRAMPatchSchema, InstanceNVRAMVariablePutSchema } from '@incus/api/instances/nvram.schema.js';
 import { requireGuid } from '@incus/api/instances/uefi-guids.js';
 import { notFound } from '@incus/base/fault.js';
@@ -35,7 +35,12 @@ const urlOf = ({ project }: Caller, instance: string, ...below: string[]): strin
   link(project, 'instances', instance, 'nvram', ...below.map(wellFormed));
 
 /** The variables of one GUID: their URLs, or their values by name. */
-const listed = (caller: Caller, instance: string, variables: readonly UefiVariable[], withValues: boolean): unknown =>
+const listed = (
+  caller: Caller,
+  instance: string,
+  variables: readonly UefiVariable[],
+  withValues: boolean,
+): Record<string, InstanceNVRAMVariable> | string[] =>
   withValues
     ? Object.fromEntries(variables.map((variable) => [variable.name, renderVariable(variable)]))
     : variables.map(({ guid, name }) => urlOf(caller, instance, guid, name)).sort();

@@ -1,0 +1,56 @@
+/** What the code cannot tell about query parameters. One that a handler reads and this table lacks fails the generator. */
+
+const [text, flag, integer] = [{ type: 'string' }, { type: 'boolean' }, { type: 'integer' }];
+
+/** By name, or by the last segment of a path and the name. @type {Record<string, [schema: object, description: string]>} */
+const QUERY = {
+  'all-projects': [flag, 'Lists the objects of all projects, if they belong to projects.'],
+  entitlement: [text, 'An entitlement to check on `object`.'],
+  filter: [text, 'Keeps the objects that match, such as `status eq Running`.'],
+  force: [flag, 'Proceeds although the server would otherwise refuse.'],
+  format: [text, 'The format of the memory dump. Default: `elf`.'],
+  'instance-type': [text, '`container` or `virtual-machine`.'],
+  instance_type: [text, 'The same as `instance-type`.'],
+  limit: [integer, 'The maximum number of entries.'],
+  local: [flag, 'For cluster members: only the events of this member.'],
+  mode: [text, 'Overrides `cluster.evacuate` of the instances.'],
+  name: [{ type: 'array', items: text }, 'Only the instances with these names.'],
+  object: [text, 'The object of the entitlements.'],
+  path: [text, 'The path of the file.'],
+  project: [text, 'The project, for objects that belong to one.'],
+  range: [text, '`hour` (the default), `day`, `month` or `year`.'],
+  recursion: [integer, '0: a list has URLs. 1: it has objects. 2, or 1 for a single object: with state, snapshots and backups.'],
+  resumes: [flag, 'Closes the stream when lifecycle events were lost, so that the client resumes with `since`.'],
+  reuse: [flag, 'For an instance: joins the NBD session that is open.'],
+  secret: [text, 'A secret of an operation, which admits an untrusted client.'],
+  server: [text, 'The URL of the image server.'],
+  since: [integer, 'The revision of the last event that the client has.'],
+  status: [text, 'Only the operations that ended with this status.'],
+  target: [text, 'The cluster member that the request is about. For a new or moved instance also `@GROUP`.'],
+  timeout: [integer, 'Seconds to wait. Default: no limit.'],
+  user: [text, 'Only the entries of this user.'],
+  writable: [flag, 'For a volume: allows writes.'],
+  'backups?name': [text, 'Only the backups of this instance or volume.'],
+  'backups?pool': [text, 'Only the backups of volumes in this pool.'],
+  'backups?type': [text, 'Only the backups of this type.'],
+  'console?type': [text, '`log` (the default), or `vga` for a screenshot.'],
+  'events?type': [text, 'Event types, separated by commas: `logging`, `operation`, `lifecycle`, `network-acl`.'],
+  'x-audit?after': [integer, 'Only the entries after this ID.'],
+  'x-audit?before': [integer, 'Only the entries before this ID.'],
+  'x-operations?before': [text, 'Only the operations that ended before this time, in RFC 3339.'],
+};
+
+/** Those without a path in {@link QUERY}. */
+export const SHARED_PARAMETERS = Object.fromEntries(
+  Object.entries(QUERY).flatMap(([name, [schema, description]]) =>
+    name.includes('?') ? [] : [[name, { name, in: 'query', description, schema }]],
+  ),
+);
+
+/** @param {string} path @param {string} name */
+export function queryParameter(path, name) {
+  const [schema, description] = QUERY[`${path.split('/').at(-1)}?${name}`] ?? [];
+  if (schema !== undefined) return { name, in: 'query', description, schema };
+  if (name in SHARED_PARAMETERS) return { $ref: `#/components/parameters/${name}` };
+  throw new Error(`Describe the query parameter "${name}" in ${import.meta.filename}`);
+}
