@@ -37,6 +37,7 @@ import { Lifecycle } from './lifecycle.js';
 import { createLog, type Log } from './log.js';
 import { clusterFiles, finishReplacement, loadCertificate, loadOrCreateCertificate, ShownCertificate } from './member/certificate.js';
 import { applyGlobalPatch } from './server/database-patch.js';
+import { openMemberFormats } from './config/format-file.js';
 import { refuseForeignState } from './config/foreign-state.js';
 import { USAGE } from './usage.js';
 import { VERSION } from './config/version.js';
@@ -116,6 +117,7 @@ async function runDaemon(given: Flags): Promise<void> {
   if (settings.handedSocket === undefined) await refuseSecondDaemon(settings.paths.socket);
   refuseForeignState(settings.paths.dir);
   await createStateTree(settings.paths);
+  await openMemberFormats(settings.paths, log);
   if (!settings.fake) await openBroker(settings, log);
   const { paths } = settings;
   finishReplacement(clusterFiles(paths));

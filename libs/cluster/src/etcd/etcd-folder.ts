@@ -4,6 +4,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { NewerFormat, parseVersioned, STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { LogCertificate, LogIndex } from '../ports/replicated-log.js';
 import { decodeChecked, encodeChecked } from '../runtime/log/checked-json.js';
 import { replaceFile, syncFolder } from '../runtime/log/files.js';
@@ -70,7 +71,7 @@ export class EtcdFolder {
       if (access[field] !== '') await replaceFile(join(path, PEM_FILES[field]), access[field]);
     const { endpoints, prefix, compactsHistory } = access;
     const settings = { cluster, member: self, endpoints: [...endpoints], prefix, compact_history: compactsHistory } satisfies Settings;
-    await replaceFile(join(path, SETTINGS), `${JSON.stringify(settings, undefined, 2)}\n`);
+    await replaceFile(join(path, SETTINGS), `${JSON.stringify({ format: STORED_FORMATS['etcd-settings'], ...settings }, undefined, 2)}\n`);
     await syncFolder(dirname(path));
     return new EtcdFolder(path);
   }
@@ -148,8 +149,10 @@ export class EtcdFolder {
 
   private settings(): Settings {
     try {
-      return settingsSchema().parse(JSON.parse(readFileSync(this.file(SETTINGS), 'utf8')));
+      const json = readFileSync(this.file(SETTINGS), 'utf8');
+      return settingsSchema().parse(parseVersioned('etcd-settings', json, `The file ${SETTINGS} of this member`));
     } catch (cause) {
+      if (cause instanceof NewerFormat) throw cause;
       const why =
         cause instanceof z.ZodError
           ? cause.issues.map(({ path, message }) => `${path.join('.')}: ${message}`).join('; ')

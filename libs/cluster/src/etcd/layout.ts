@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { z } from 'zod';
+import { NewerFormat, parseVersioned } from '@incus/base/stored-formats.js';
 import type { LogIndex, LogMemberId } from '../ports/replicated-log.js';
 import { memberId } from '../raft/types.js';
 import type { KeyRange, KeyValue } from './etcd-api.js';
@@ -73,7 +74,7 @@ export const MembersSchema = z.object({ voters: members, learners: members });
 export const PresenceSchema = z.object({ note: z.string().optional(), isFull: z.boolean() });
 
 /** Written when a member's database becomes the start of the log. `epoch` counts these events. */
-export const OriginSchema = z.object({ format: z.literal(1), cluster: z.string(), id: z.string(), epoch: z.number(), index: z.number() });
+export const OriginSchema = z.object({ format: z.number(), cluster: z.string(), id: z.string(), epoch: z.number(), index: z.number() });
 export type Origin = z.infer<typeof OriginSchema>;
 
 export const SnapshotSchema = z.object({
@@ -88,10 +89,12 @@ export const SnapshotSchema = z.object({
 });
 export type Snapshot = z.infer<typeof SnapshotSchema>;
 
+/** The origin has the version of the whole log, and a session reads it first. @throws NewerFormat */
 export function decoded<T>(schema: z.ZodType<T>, kv: KeyValue | undefined): T {
   try {
-    return schema.parse(JSON.parse(kv?.value.toString() ?? ''));
+    return schema.parse(parseVersioned('etcd-log', kv?.value.toString() ?? '', 'The cluster log in etcd'));
   } catch (cause) {
+    if (cause instanceof NewerFormat) throw cause;
     throw new Error(`a key of this cluster is ${kv === undefined ? 'missing' : `invalid: ${kv.key}`}`, { cause });
   }
 }

@@ -1,4 +1,5 @@
 import { rm } from 'node:fs/promises';
+import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { LogMemberId, LogSink } from '../ports/replicated-log.js';
 import { Blobs } from './blobs.js';
 import { type Etcd, isUnchanged, putJson } from './etcd-api.js';
@@ -43,7 +44,7 @@ export async function seedLog(etcd: Etcd, keys: Keys, state: State, { sink, fold
   if (before === undefined) await etcd.txn([isUnchanged(keys.origin, before)], [{ deleteRange: keys.blobs }], BULK_MS);
   const { index, blob, bytes } = isEmpty ? { index: 0, blob: '', bytes: 0 } : await uploadSnapshot(sink, folder, blobs);
   const epoch = Math.max(position?.epoch ?? 0, before === undefined ? 0 : decoded(OriginSchema, before).epoch) + 1;
-  const origin: Origin = { format: 1, cluster, id: randomName(), epoch, index };
+  const origin: Origin = { format: STORED_FORMATS['etcd-log'], cluster, id: randomName(), epoch, index };
   const revision = await etcd.txn(
     [isUnchanged(keys.origin, before), ...(isEmpty ? [] : [blobs.isWhole(blob)])],
     [

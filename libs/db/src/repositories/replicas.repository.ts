@@ -1,4 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
+import { parseVersioned } from '@incus/base/stored-formats.js';
 import type { Tx, View } from '../store/store.js';
 import type { StorageVolumeRecord } from './storage-volume-rows.js';
 import { refuseWitness } from './witnesses.js';
@@ -66,7 +67,8 @@ function select(view: View, where: string, ...values: number[]): ReplicaRecord[]
     instanceId: row.instanceId ?? undefined,
     isOrigin: row.isOrigin === 1,
     takenAt: row.takenAt ?? undefined,
-    volumes: JSON.parse(row.volumes) as CopiedVolume[],
+    // Version 1 is a bare list. A later one is an object with the field `format`.
+    volumes: parseVersioned('replica', row.volumes, `Replica "${row.key}"`) as CopiedVolume[],
   }));
 }
 

@@ -1,4 +1,5 @@
 import { type Fault, invalid } from '@incus/base/fault.js';
+import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { CapturedChange } from './capture.js';
 import type { SqlValue } from '../sqlite/connection.js';
 import type { Overtaken } from './row-turns.js';
@@ -49,7 +50,7 @@ export function isTooLarge(command: Buffer): boolean {
   return command.length > COMMAND_BYTES_MAX || command.indexOf(NEWLINE, outcomeStart) - outcomeStart > WRITE_SET_BYTES_MAX;
 }
 
-const FORMAT = 1;
+const FORMAT = STORED_FORMATS['log-entry'];
 const NEWLINE = 0x0a;
 /** The ends of JavaScript's calendar. */
 const DATE_MS_MAX = 8.64e15;

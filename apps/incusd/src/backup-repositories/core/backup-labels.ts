@@ -1,4 +1,5 @@
 /** The tags by which a snapshot in a repository says what it holds. A new server needs nothing else to list the backups. */
+import { requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { BackupSubjectType, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { ResticSnapshot, SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
 import type { SubjectName } from './subjects.js';
@@ -8,13 +9,21 @@ export const BACKUP_TAG = 'incus';
 export const DRAFT_TAG = 'incus-draft';
 /** Instead, of what a repair has left of a backup. */
 export const DAMAGED_TAG = 'incus-damaged';
+/** Followed by the version of the layout: the files in a snapshot, and its other tags. */
+const FORMAT_TAG = 'incus-format=';
 
 const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'server'];
 
 export function labelsOf({ type, project, name, pool }: SubjectName, series: string, member: string): SnapshotLabels {
   // restic splits tags at commas.
   const fields = Object.entries({ type, project, name, pool, member }).map(([key, value]) => `incus-${key}=${encodeURIComponent(value)}`);
-  return { host: series, tags: [BACKUP_TAG, ...fields] };
+  return { host: series, tags: [BACKUP_TAG, `${FORMAT_TAG}${STORED_FORMATS.backup}`, ...fields] };
+}
+
+/** @throws NewerFormat */
+export function requireLayout({ id, tags }: ResticSnapshot): void {
+  for (const tag of tags)
+    if (tag.startsWith(FORMAT_TAG)) requireFormat('backup', Number(tag.slice(FORMAT_TAG.length)), `Backup "${id.slice(0, 8)}"`);
 }
 
 export const asDraft = ({ host, tags }: SnapshotLabels): SnapshotLabels => ({

@@ -12,7 +12,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { LocalStoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
-import { BACKUP_TAG } from '../core/backup-labels.js';
+import { BACKUP_TAG, requireLayout } from '../core/backup-labels.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { type Manifest, MANIFEST_FILE, parseManifest } from './server-files.js';
 
@@ -65,6 +65,7 @@ export class MemberSettings {
     try {
       const last = (await listSnapshots(restic, [BACKUP_TAG], signal)).findLast(({ host }) => host === series);
       if (last === undefined) return [];
+      requireLayout(last);
       const text = await restic.output(['dump', '--no-lock', last.id, `/${VOLUME_NAME}/${MANIFEST_FILE}`], { signal }, MANIFEST_BYTES_MAX);
       return parseManifest(text.toString()).members;
     } catch (error) {

@@ -19,11 +19,10 @@ import { findInstance } from '@incus/db/repositories/instances.repository.js';
 import { listServers } from '@incus/db/repositories/nodes.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import type { Caller } from '../../access/caller.js';
 import { ALONE, type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { isDamaged } from '../core/backup-catalog.js';
+import { isDamaged, knownSnapshots } from '../core/backup-catalog.js';
 import { BACKUP_TAG, backupOf, withoutRivals } from '../core/backup-labels.js';
 import { ResticRunner } from '../core/restic-runner.js';
 import { checkMoves, configAt, joinedNode, recoverMember } from './recovered-members.js';
@@ -93,7 +92,7 @@ export class RecoveryService {
       const { name } = repository;
       const restic = await this.restics.of(repository);
       const snapshots = await this.restics
-        .query(signal, () => listSnapshots(restic, [BACKUP_TAG], signal))
+        .query(signal, () => knownSnapshots(restic, BACKUP_TAG, signal))
         .catch((cause: unknown) => {
           throw faultFrom(`Cannot list the backups in ${quote(name)}. If it is lost too, use --skip-repository ${name}`, cause);
         });

@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { keepRulesOf } from '@incus/api/values/keep-policy.js';
 import type { Store } from '@incus/db/store/store.js';
-import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import { applyRules, forgetSnapshots, prune } from '@incus/drivers/restic/restic-upkeep.js';
 import { StoreOf } from '../../store.port.js';
+import { knownSnapshots } from '../core/backup-catalog.js';
 import { BACKUP_TAG, DRAFT_TAG } from '../core/backup-labels.js';
 import { isGiven } from '../core/backup-rights.js';
 import { listSubjects } from '../core/subjects.js';
@@ -35,13 +35,13 @@ export class RepositoryPruner {
       await this.store.transaction(async (tx) =>
         changeIncomplete(tx, repository.name, (ids) => ids.filter((id) => !incomplete.includes(id))),
       );
-    const backups = await listSnapshots(restic, [BACKUP_TAG], signal);
+    const backups = await knownSnapshots(restic, BACKUP_TAG, signal);
     const latest = new Map(backups.map(({ host, time }) => [host, time]));
     for (const [policy, series] of await this.seriesByPolicy(repository)) {
       const [rules, hosts] = [keepRulesOf(policy), series.filter((host) => latest.has(host))];
       if (rules.length > 0) await applyRules(restic, { hosts, tag: BACKUP_TAG, rules }, run);
     }
-    const drafts = await listSnapshots(restic, [DRAFT_TAG], signal);
+    const drafts = await knownSnapshots(restic, DRAFT_TAG, signal);
     const unfinished = await this.unfinishedSeries(repository.name);
     const spent = drafts.filter(({ host, time }) => !unfinished.has(host) || time < (latest.get(host) ?? ''));
     await forgetSnapshots(

@@ -4,12 +4,11 @@ import type { BackupCheck, BackupRepositoryVerifyPost, RepositoryBackup } from '
 import { quote } from '@incus/api/values/go-text.js';
 import { findBackupRepository, type RepositoryDamage, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import { checkRepository, type Damage, dropDamagedData, forgetSnapshots, salvage } from '@incus/drivers/restic/restic-upkeep.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { allBackups, isDamaged } from '../core/backup-catalog.js';
+import { allBackups, isDamaged, knownSnapshots } from '../core/backup-catalog.js';
 import { BACKUP_TAG, DAMAGED_TAG, DRAFT_TAG } from '../core/backup-labels.js';
 import { shownName } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
@@ -51,6 +50,8 @@ export class RepositoryVerifier {
     const run = { signal, onLocked: progress.onLocked, onShare: (share: number) => progress.step('Reading all data')(share, 1) };
     const common = { kind: 'repository', subject: repository.name } as const;
     progress.say('Checking the repository');
+    // A backup with a newer layout stops a repair before its first change.
+    if (repairs) await knownSnapshots(restic, BACKUP_TAG, signal);
     let damage = await checkRepository(restic, run);
     let note = '';
     if (damage !== undefined) {
@@ -59,7 +60,7 @@ export class RepositoryVerifier {
       if (repairs) await dropDamagedData(restic, damage, run);
       const lost = await this.unreadable(damage, order, repairs, report);
       if (repairs) {
-        const drafts = await listSnapshots(restic, [DRAFT_TAG], signal);
+        const drafts = await knownSnapshots(restic, DRAFT_TAG, signal);
         await forgetSnapshots(
           restic,
           drafts.map(({ id }) => id),

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, messageOf } from '@incus/base/fault.js';
+import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -8,6 +9,7 @@ import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-bu
 import { runOk } from '@incus/drivers/host/process.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { writeFormatFile } from '../../config/format-file.js';
 import { PoolMounts } from '../../storage/pool-mounts.js';
 import { walkKeys } from '../objects/key-walk.js';
 import { type Attributes, checkedAttributes, type ObjectMeta } from '../objects/object-meta.js';
@@ -53,6 +55,7 @@ export class LocalBuckets {
       driver.volumes.create(spec, volumeOfBucket(bucket), signal, async (directory) => {
         const store = await ObjectStore.open(directory, signal, false);
         await mkdir(store.data, { mode: 0o700 });
+        await writeFormatFile(directory, { bucket: STORED_FORMATS.bucket });
         if (objects === undefined) return;
         store.space.limit = sizeOf(bucket.config);
         for await (const { key, content, attributes, modifiedAt } of objects) {

@@ -201,3 +201,10 @@ test('a large directory is counted although the request aborts, and its cached l
   for (const key of ['n0', 'gone/x']) await store.remove(key);
   expect(await all()).toEqual(['a/', ...names.slice(1), 'z']);
 });
+
+test('a bucket of a newer version is refused by name, and its staged files stay', async () => {
+  plant('formats.json', '{"bucket":2}');
+  plant('.staging/new', 'content');
+  await expect(ObjectStore.open(volume, signal)).rejects.toThrow('version 2 of the format "bucket"');
+  expect(readdirSync(join(volume, '.staging'))).toEqual(['new']);
+});

@@ -4,6 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
 import { hasObjects } from './key-walk.js';
@@ -63,6 +64,7 @@ export class ObjectStore {
     const store = new ObjectStore(await realpath(volume), closing, isDurable);
     if ((await ifPresent(lstat(join(volume, MINIO)))) !== undefined)
       throw notInS3("buckets in MinIO's format. Incus 7.0 converts one when a client first reads it");
+    checkFormatFile(await readSmall(join(volume, FORMAT_FILE)), ['bucket'], 'The bucket');
     forgetBelow(store.data);
     await store.staging.recover(store.data);
     return store;

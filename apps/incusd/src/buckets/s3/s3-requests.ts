@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
+import { NewerFormat } from '@incus/base/stored-formats.js';
 import { type BucketGrant, grantsOf } from '@incus/db/repositories/storage-bucket-keys.repository.js';
 import { getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -130,6 +131,7 @@ export class S3Requests {
 
   private explained(error: unknown): S3Error {
     if (error instanceof S3Error) return error;
+    if (error instanceof NewerFormat) return new S3Error('NotImplemented', error.message);
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EDQUOT') return new S3Error('QuotaExceeded', 'The bucket has reached its size');
     if (code === 'ENOSPC') return new S3Error('InsufficientStorage', 'The volume of the bucket or its storage pool is full');

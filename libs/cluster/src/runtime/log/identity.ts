@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
+import { requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
 import { type MemberId, memberId, type StopReason } from '../../raft/types.js';
 import { decodeChecked, encodeChecked } from './checked-json.js';
 import { isMissing, replaceFile } from './files.js';
 
-const FORMAT = 1;
+const FORMAT = STORED_FORMATS['raft-identity'];
 
 /** Whose disk this is. Written when the member joins, and again at each start only for `generation`. */
 export interface Identity {
@@ -41,6 +42,6 @@ export async function readIdentity(path: string): Promise<Identity | undefined> 
       { path, reason: 'damaged' },
     );
   const { format, cluster, member, salt, generation, stopped, farewell } = found;
-  if (format !== FORMAT) throw new Fault('internal', `The cluster log was written by another version (format ${String(format)})`, { path });
+  requireFormat('raft-identity', format, 'The cluster log');
   return { cluster, member: memberId(member), salt, generation, stopped, farewell };
 }

@@ -1,5 +1,6 @@
 import { crc32c } from '@incus/base/crc32.js';
 import { Fault } from '@incus/base/fault.js';
+import { parseVersioned, STORED_FORMATS } from '@incus/base/stored-formats.js';
 import {
   type HardState,
   type LogEntry,
@@ -23,7 +24,7 @@ import {
  */
 export const FRAME_BYTES = 18;
 export const MAGIC = 0xa7;
-const FORMAT = 3;
+const FORMAT = STORED_FORMATS['raft-segment'];
 
 export type LogRecord =
   /** First frame of every segment: all that is needed if the segments before it are gone. */
@@ -77,7 +78,7 @@ export interface Frame {
   readonly end: number;
 }
 
-/** Undefined: no whole, undamaged frame begins here. A command is a part of `file`, not a copy. @throws Fault `internal` when a newer version wrote it. */
+/** Undefined: no whole, undamaged frame begins here. A command is a part of `file`, not a copy. @throws Fault when a newer version wrote it. */
 export function decodeFrame(file: Buffer, offset: number, seed: number): Frame | undefined {
   if (offset + FRAME_BYTES > file.length || file[offset] !== MAGIC) return undefined;
   const headSum = crc32c(file.subarray(offset, offset + 10), seed);
@@ -128,7 +129,7 @@ function encodePayload(payload: Payload): Uint8Array {
 function decodeBody(kind: LogRecord['kind'], body: Buffer): LogRecord {
   if (kind === 'hard-state') return { kind, hardState: decodeHardState(body) };
   if (kind !== 'entry') {
-    const record = JSON.parse(body.toString()) as LogRecord & { readonly format?: number };
+    const record = parseVersioned('raft-segment', body.toString(), 'The cluster log') as LogRecord & { readonly format?: number };
     if (record.kind === 'head' && record.format !== FORMAT) throw newer('format');
     return record;
   }

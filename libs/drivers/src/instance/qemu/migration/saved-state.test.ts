@@ -13,3 +13,7 @@ test('a state adds no options to QEMU, and a damaged one is refused', () => {
   for (const text of [header({ machineType: 'kernel=/etc/hosts' }), header({ ports: 1e9 }), 'null', 'QEVM'])
     expect(() => layoutIn(text)).toThrow('start it without the state');
 });
+
+test('a state of a newer version is refused by name, without the advice to discard it', () => {
+  expect(() => layoutIn('{"format":"incus-machine-state-3"}')).toThrow('version 3 of the format "vm-state"');
+});

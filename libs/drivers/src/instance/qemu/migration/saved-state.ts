@@ -2,6 +2,7 @@ import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { FIRST_VERSION, requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
 import { closeDescriptor, openDescriptor, readDescriptor, writeDescriptor } from '../../../host/descriptors.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
@@ -12,8 +13,10 @@ import { settingsOf, type StartSettings, StartSettingsSchema } from '../process/
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;
 
-/** The second is for VMs with devices that the first release does not create: its members refuse them before any disk is sent. */
-const FORMATS = ['incus-machine-state-1', 'incus-machine-state-2'];
+/** Version 2 is for VMs with devices that the first release does not create: its members refuse them before any disk is sent. */
+const formatOf = ({ hardware }: VmLayout): string =>
+  `incus-machine-state-${hardware === undefined ? FIRST_VERSION : STORED_FORMATS['vm-state']}`;
+const FORMAT = /^incus-machine-state-([1-9]\d{0,8})$/;
 
 /** No bandwidth limit: QEMU's default would throttle the transfer. */
 const BYTES_PER_SECOND = 2 ** 40;
@@ -42,7 +45,7 @@ export interface StateFile extends SavedState {
 /** @param more Further fields for the reader. */
 export async function headerOf(monitor: QmpClient, more: object = {}): Promise<string> {
   const layout = await layoutOf(monitor);
-  const header = JSON.stringify({ format: FORMATS[layout.hardware === undefined ? 0 : 1], layout, ...more });
+  const header = JSON.stringify({ format: formatOf(layout), layout, ...more });
   if (Buffer.byteLength(header) > HEADER_BYTES) throw invalid('The VM has too many devices for its state to be saved');
   return header + ' '.repeat(HEADER_BYTES - Buffer.byteLength(header));
 }
@@ -110,12 +113,14 @@ function stateFile(path: string, descriptor: number, header: string): StateFile 
 
 export function layoutIn(header: string): VmLayout {
   const { format, layout } = parsed(header);
+  const version = typeof format === 'string' ? FORMAT.exec(format)?.[1] : undefined;
+  if (version !== undefined) requireFormat('vm-state', Number(version), 'The saved state of the instance');
   const checked = LayoutSchema.safeParse(layout);
-  if (FORMATS.includes(format ?? '') && checked.success) return checked.data;
+  if (version !== undefined && checked.success) return checked.data;
   throw invalid('The saved state of the instance cannot be read: start it without the state');
 }
 
-function parsed(text: string): { readonly format?: string; readonly layout?: unknown; readonly settings?: unknown } {
+function parsed(text: string): { readonly format?: unknown; readonly layout?: unknown; readonly settings?: unknown } {
   try {
     return (JSON.parse(text) as object | null) ?? {};
   } catch {
