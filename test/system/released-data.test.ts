@@ -1,17 +1,22 @@
-import { spawnSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import type { UsageHistory } from '@incus/api/host/usage.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { SERVER_KEY, UsageStore } from '../../apps/incusd/src/usage-history/usage-store.js';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { TestEtcd } from '../fixtures/etcd.js';
+import { S3Client } from '../fixtures/s3-client.js';
+import { until } from '../fixtures/until.js';
 
 jest.setTimeout(240_000);
 
 /** Where the folders were when they were packed: pools know their own path. */
 const PLACE = '/tmp/incus-ts-released';
 const ARCHIVES = join(import.meta.dirname, '../fixtures/released');
-const VERSIONS = readdirSync(ARCHIVES, { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
-  .map(({ name }) => name);
+const versionsWith = (part: string): string[] =>
+  readdirSync(ARCHIVES).filter((version) => existsSync(join(ARCHIVES, version, `${part}.tar.xz`)));
 
 type Facts = Readonly<Record<string, unknown>>;
 
@@ -21,8 +26,8 @@ function unpack(version: string, what: string): Facts {
   return JSON.parse(readFileSync(join(PLACE, 'facts.json'), 'utf8')) as Facts;
 }
 
-/** What is so at a moment: who leads, what is measured. */
-const MEASURED = new Set(['state', 'last_used_at', 'roles', 'message']);
+/** Values that a start of the daemon changes, such as the leader, the version and measurements. */
+const MEASURED = new Set(['state', 'last_used_at', 'roles', 'message', 'x_release', 'volatile.last_state.ready']);
 
 /** Everything that was said is said again; objects may have new fields, and lists of users another order. */
 function expectKept(now: unknown, before: unknown, where: string): void {
@@ -45,7 +50,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(PLACE, { recursive: true, force: true }));
 
-describe.each(VERSIONS)('what version %s stored', (version) => {
+describe.each(versionsWith('server'))('what version %s stored', (version) => {
   test('on a server is all there, its containers run with their files, and their snapshots can be restored', async () => {
     const facts = unpack(version, 'server');
     const daemon = TestDaemon.at(join(PLACE, 'server'));
@@ -86,3 +91,143 @@ describe.each(VERSIONS)('what version %s stored', (version) => {
     }
   });
 });
+
+const ok = (daemon: TestDaemon, line: string): string => daemon.ok(line.split(' '), { client: 'ours' });
+const errorOf = (daemon: TestDaemon, line: string): string => daemon.incus(line.split(' '), { client: 'ours' }).stderr;
+const newer = (format: string): string => `has version 2 of the format "${format}", and this release reads up to version 1`;
+
+function expectFacts(daemon: TestDaemon, facts: Facts): void {
+  for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(ok(daemon, `query ${path}`)), before, path);
+}
+
+const changeJson = (path: string, changes: object): void =>
+  writeFileSync(path, JSON.stringify({ ...(JSON.parse(readFileSync(path, 'utf8')) as object), ...changes }));
+
+describe.each(versionsWith('formats'))('the stored formats of version %s', (version) => {
+  const s3 = new S3Client(9000, { 'access-key': 'released-access', 'secret-key': 'released-secret' });
+  const BACKUPS = '/1.0/x-backup-repositories/offsite/backups?recursion=1';
+  let daemon: TestDaemon;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'formats');
+    daemon = TestDaemon.at(join(PLACE, 'server'), [], [join(ARCHIVES, 'without-kvm.sh')]);
+    await daemon.launch();
+  });
+  afterEach(() => daemon.discard());
+
+  test('the histories are complete, the bucket serves its objects, and the saved VM resumes', async () => {
+    expectFacts(daemon, facts);
+
+    // The API answers only for ranges that end now. The last step was still incomplete.
+    const { start, step, series } = JSON.parse(readFileSync(join(PLACE, 'usage.json'), 'utf8')) as UsageHistory;
+    const usage = new UsageStore(join(daemon.dir, 'database'));
+    const [key = ''] = (await usage.keys()).filter((one) => one !== SERVER_KEY);
+    const read = await usage.read(key, 'hour', (start + step * (series.cpu.length - 1)) * 1000);
+    const first = series.cpu.findIndex((value) => value !== null);
+    expect(series.cpu[first]).toBeGreaterThan(0);
+    expect(read.series.cpu.slice(0, first + 1)).toEqual(series.cpu.slice(0, first + 1));
+
+    const object = await s3.ask('GET', '/photos/album/one.txt');
+    expect(object.body.toString()).toBe('first object');
+    expect(object.headers).toMatchObject({ 'content-type': 'text/plain', 'x-amz-meta-camera': 'pinhole', 'cache-control': 'no-store' });
+    const upload = `/photos/unfinished?uploadId=${(await s3.ask('GET', '/photos?uploads')).all('UploadId')[0]}`;
+    const part = `<Part><PartNumber>1</PartNumber><ETag>${(await s3.ask('GET', upload)).all('ETag')[0]}</ETag></Part>`;
+    expect((await s3.ask('POST', upload, `<CompleteMultipartUpload>${part}</CompleteMultipartUpload>`)).code).toBe('');
+    expect((await s3.ask('GET', '/photos/unfinished')).body.toString()).toBe('first part');
+
+    ok(daemon, 'start saved');
+    try {
+      await until(() => ok(daemon, 'console saved --show-log').includes('++'), 30_000, 'the guest to print');
+      // It prints this when it boots.
+      expect(ok(daemon, 'console saved --show-log')).not.toContain('#');
+    } finally {
+      ok(daemon, 'stop --force saved');
+    }
+  });
+
+  test('the backups of a container, a VM and a volume are restored, and the next backup builds on them', () => {
+    ok(daemon, 'backup restore offsite web again');
+    expect(ok(daemon, 'file pull again/root/note -')).toBe('kept in a backup\n');
+    ok(daemon, 'backup restore offsite --volume default/data again');
+    expect(ok(daemon, 'storage volume file pull default again/note -')).toBe('kept in a backup\n');
+    ok(daemon, 'backup restore offsite saved restored');
+    const disk = (name: string): Buffer => readFileSync(join(daemon.dir, 'storage-pools/default/virtual-machines', name, 'root.img'));
+    expect(disk('restored').equals(disk('saved'))).toBe(true);
+    ok(daemon, 'backup create offsite web');
+    ok(daemon, 'backup verify offsite');
+  });
+
+  test('a new server recovers from the backup of the server', async () => {
+    await daemon.discard();
+    daemon = await TestDaemon.start({ name: 'released-heir' });
+    writeFileSync(join(PLACE, 'password'), 'released\n');
+    ok(daemon, `backup repository create offsite ${PLACE}/repository --password-file ${PLACE}/password`);
+    ok(daemon, 'backup recover server offsite');
+    await daemon.stop();
+    await daemon.launch();
+    expect(ok(daemon, 'config get operations.retention')).toBe('100y\n');
+  });
+
+  test('with a newer version, a backup, a bucket and a history are refused by name and kept', async () => {
+    const repository = join(PLACE, 'repository');
+    const { id = '' } = (facts[BACKUPS] as RepositoryBackup[]).find(({ name }) => name === 'web') ?? {};
+    const env = { ...process.env, RESTIC_PASSWORD: 'released' };
+    execFileSync('restic', ['--no-cache', '--repo', repository, 'tag', '--add', 'incus-format=2', id], { env });
+    const snapshots = readdirSync(join(repository, 'snapshots'));
+    for (const line of ['backup restore offsite web again', 'backup prune offsite', 'backup verify offsite --repair'])
+      expect(errorOf(daemon, line)).toContain(newer('backup'));
+    expect(readdirSync(join(repository, 'snapshots'))).toEqual(snapshots);
+    expect(ok(daemon, 'backup file pull offsite --volume default/data /note -')).toBe('kept in a backup\n');
+
+    const bucket = join(daemon.dir, 'storage-pools/default/buckets/default_photos');
+    writeFileSync(join(bucket, 'formats.json'), '{"bucket":2}');
+    expect((await s3.ask('PUT', '/photos/album/one.txt', 'replaced')).all('Message')[0]).toContain(newer('bucket'));
+    expect(readFileSync(join(bucket, 'data/album/one.txt'), 'utf8')).toBe('first object');
+
+    await daemon.stop();
+    changeJson(join(daemon.dir, 'database/formats.json'), { 'usage-history': 2 });
+    expect(await TestDaemon.attempt(daemon.dir)).toMatchObject({ status: 1, stderr: expect.stringContaining(newer('usage-history')) });
+  });
+});
+
+test.each(versionsWith('etcd'))(
+  'a cluster of version %s is rebuilt from its log in etcd, uses its replica, and refuses a newer log',
+  async (version) => {
+    const facts = unpack(version, 'etcd');
+    const [one, two] = [TestDaemon.at(join(PLACE, 'm1')), TestDaemon.at(join(PLACE, 'm2'))];
+    const logFile = ({ dir }: TestDaemon, name: string): string =>
+      join(dir, 'database', readdirSync(join(dir, 'database')).find((entry) => entry.startsWith('etcd-')) ?? '', name);
+    const etcd = await TestEtcd.start();
+    try {
+      await etcd.restore(join(PLACE, 'etcd.db'));
+      // All that this member knows must then come from etcd.
+      rmSync(join(two.dir, 'database/global'), { recursive: true });
+      for (const member of [one, two]) {
+        changeJson(logFile(member, 'etcd.json'), { endpoints: etcd.endpoints });
+        for (const name of ['ca.crt', 'client.crt', 'client.key'])
+          writeFileSync(logFile(member, name), readFileSync(join(etcd.folder, name)));
+      }
+      // The first member stays lost, so that it cannot send the replica again.
+      await two.launch();
+
+      ok(two, 'cluster remove m1 --force --yes');
+      await until(() => errorOf(two, 'file pull web/root/note -') === '', 60_000, 'the replica to become the instance');
+      expect(ok(two, 'list web -f csv -c L')).toBe('m2\n');
+      expectFacts(two, facts);
+      ok(two, 'snapshot restore web first');
+      expect(ok(two, 'file pull web/root/note -')).toBe('kept in a replica\n');
+
+      await two.crash();
+      changeJson(logFile(one, 'etcd.json'), { format: 2 });
+      expect((await TestDaemon.attempt(one.dir)).stderr).toContain(newer('etcd-settings'));
+      const origin = etcd.keys('').find((key) => key.endsWith('/state/origin')) ?? '';
+      etcd.ctl('put', origin, '{"format":2}');
+      two.spawn();
+      await until(() => two.log.replaceAll('\\', '').includes(newer('etcd-log')), 30_000, 'the refusal of the log');
+      expect(etcd.ctl('get', '--print-value-only', origin)).toBe('{"format":2}\n');
+    } finally {
+      await Promise.all([one.discard(), two.discard()]);
+      etcd.dispose();
+    }
+  },
+);
