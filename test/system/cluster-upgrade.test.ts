@@ -19,7 +19,7 @@ let load: Load | undefined;
 const SCHEMA = migrations.length;
 
 beforeAll(async () => {
-  old = released();
+  old = released('0.1.0');
   successor = makeSuccessor();
   fleet = await UpgradedCluster.start(old);
 });
