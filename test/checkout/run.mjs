@@ -1,6 +1,7 @@
 /**
  * `run.mjs --node 20|22|24 --from tarball|shallow-clone [--release trixie] [--no-root] [--keep]`: `npm test` as a stranger runs it, on a
  * plain Debian with nothing but Node. A user without root also finds the compilers. Needs root, and the mirrors of Debian and npm.
+ * Arguments after `--` go to `npm test`.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,7 +18,8 @@ import { debianTree, mirror } from '../fixtures/images/debian-tree.mjs';
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 const USER = 'stranger';
 
-const { values } = parseArgs({
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
   options: {
     node: { type: 'string', default: '24' },
     from: { type: 'string', default: 'tarball' },
@@ -55,7 +57,7 @@ try {
   addSources();
   const asUser = values['no-root'] ? addUser() : [];
   const allowed = [...inside('apt-mark', 'showmanual').split('\n'), ...BUILD_PACKAGES, ...RUN_PACKAGES];
-  const { status } = spawnSync('unshare', [...enter, ...asUser, 'npm', 'test', '--silent'], { env: environment, stdio: ['ignore', 1, 2] });
+  const { status } = spawnSync('unshare', [...enter, ...asUser, 'npm', 'test', '--silent', '--', ...positionals], { env: environment, stdio: ['ignore', 1, 2] });
   const more = inside('apt-mark', 'showmanual')
     .split('\n')
     .filter((name) => !allowed.includes(name));
