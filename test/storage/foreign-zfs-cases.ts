@@ -61,6 +61,9 @@ async function dependents(bed: Bed): Promise<void> {
   await bed.removeVolume(volume);
   assert.ok(exists(clone));
   ask('zfs', 'destroy', clone);
+  // With the clone gone, the next start frees its origin.
+  await bed.restart({ reboot: false });
+  assert.deepEqual(listed(`${bed.pool.name}/deleted/custom`, 'filesystem'), [`${bed.pool.name}/deleted/custom`]);
 }
 
 async function sanoid(bed: Bed): Promise<void> {
