@@ -81,5 +81,6 @@ function reasonOf(error: unknown): string {
   const { code = '' } = cause as NodeJS.ErrnoException;
   // When all addresses of a name fail, the error has a code and no message.
   const reason = messageOf(cause) || code;
-  return UNTRUSTED.test(String(code)) ? `${reason}; its CA is not trusted` : reason;
+  // Node 24 appends advice about a flag of its own, which does not apply here.
+  return UNTRUSTED.test(String(code)) ? `${reason.replace(/;.*--use-system-ca.*/, '')}; its CA is not trusted` : reason;
 }
