@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { TestDaemon } from '../../../test/fixtures/daemon.js';
 import { busyboxImage } from '../../../test/fixtures/images/images.js';
+import { lacks, testIf } from '../../../test/fixtures/skip.js';
 import { until } from '../../../test/fixtures/until.js';
 
 /** The library as others get it: packed, installed into an empty project without network, used by its own examples. */
@@ -87,37 +88,41 @@ test('its types are complete; examples and the snippets of its manual keep to th
   expect(stdout).toBe('');
 }, 60_000);
 
-test('it is installed from a git URL, too', () => {
-  const repository = join(project, 'repository');
-  const who = ['AUTHOR', 'COMMITTER'].flatMap((role) => [
-    [`GIT_${role}_NAME`, 'A tester'],
-    [`GIT_${role}_EMAIL`, 'tester@example.com'],
-  ]);
-  const env = { ...process.env, ...Object.fromEntries(who), npm_config_cache: join(project, 'cache') };
-  const git = (...args: string[]): string => execFileSync('git', ['-C', repository, ...args], { env, encoding: 'utf8' });
-  mkdirSync(repository);
-  git('init', '--quiet');
-  git('commit', '--quiet', '--allow-empty', '--message', 'Start');
-  const commit = (): string =>
-    execFileSync(process.execPath, ['tools/package/main.mjs', 'client-branch', '--repository', repository], {
-      cwd: ROOT,
-      env,
-      encoding: 'utf8',
-    });
-  const first = commit();
-  expect(first).toBe(`client-library ${git('rev-parse', 'client-library')}`);
-  // Nothing new, nothing to commit; and nobody's work is touched.
-  expect(commit()).toBe(first);
-  expect(git('status', '--porcelain')).toBe('');
-  const other = join(project, 'other');
-  mkdirSync(other);
-  writeFileSync(join(other, 'package.json'), '{ "name": "other", "private": true }\n');
-  const npm = ['install', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${repository}#client-library`];
-  execFileSync('npm', npm, { cwd: other, env, stdio: 'inherit' });
-  const files = (folder: string): string[] =>
-    readdirSync(join(folder, 'node_modules/incus-ts-client'), { recursive: true }).map(String).sort();
-  expect(files(other)).toEqual(files(project));
-}, 120_000);
+testIf(lacks('git') === undefined && existsSync(join(ROOT, '.git')), 'needs a git clone')(
+  'it is installed from a git URL, too',
+  () => {
+    const repository = join(project, 'repository');
+    const who = ['AUTHOR', 'COMMITTER'].flatMap((role) => [
+      [`GIT_${role}_NAME`, 'A tester'],
+      [`GIT_${role}_EMAIL`, 'tester@example.com'],
+    ]);
+    const env = { ...process.env, ...Object.fromEntries(who), npm_config_cache: join(project, 'cache') };
+    const git = (...args: string[]): string => execFileSync('git', ['-C', repository, ...args], { env, encoding: 'utf8' });
+    mkdirSync(repository);
+    git('init', '--quiet');
+    git('commit', '--quiet', '--allow-empty', '--message', 'Start');
+    const commit = (): string =>
+      execFileSync(process.execPath, ['tools/package/main.mjs', 'client-branch', '--repository', repository], {
+        cwd: ROOT,
+        env,
+        encoding: 'utf8',
+      });
+    const first = commit();
+    expect(first).toBe(`client-library ${git('rev-parse', 'client-library')}`);
+    // Nothing new, nothing to commit; and nobody's work is touched.
+    expect(commit()).toBe(first);
+    expect(git('status', '--porcelain')).toBe('');
+    const other = join(project, 'other');
+    mkdirSync(other);
+    writeFileSync(join(other, 'package.json'), '{ "name": "other", "private": true }\n');
+    const npm = ['install', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${repository}#client-library`];
+    execFileSync('npm', npm, { cwd: other, env, stdio: 'inherit' });
+    const files = (folder: string): string[] =>
+      readdirSync(join(folder, 'node_modules/incus-ts-client'), { recursive: true }).map(String).sort();
+    expect(files(other)).toEqual(files(project));
+  },
+  120_000,
+);
 
 test('a container is launched, used and removed', () => {
   expect(run('launch-and-run.mjs', 'tiny', 'example')).toMatchObject({ status: 0, stdout: 'hello\n', stderr: '' });

@@ -1,8 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { testIf } from '../../../test/fixtures/skip.js';
 
 /** Programs that compile against a released version of the library compile against this one. */
 const ROOT = join(import.meta.dirname, '../../..');
@@ -48,7 +49,10 @@ beforeAll(() => {
   declare('now', ROOT);
 });
 
-test.each(RELEASES)('every export of %s is still there, with a compatible type', (release) => {
+const hasHistory = spawnSync('git', ['rev-parse', '--is-shallow-repository'], { cwd: ROOT, encoding: 'utf8' }).stdout === 'false\n';
+const withHistory = testIf(existsSync(join(ROOT, '.git')) && hasHistory, 'needs the whole git history');
+
+withHistory.each(RELEASES)('every export of %s is still there, with a compatible type', (release) => {
   const sources = join(work, `sources-${release}`);
   mkdirSync(sources);
   execFileSync('sh', ['-c', 'git archive "$@" | tar -x -C "$0"', sources, release, ...SOURCES], { cwd: ROOT });

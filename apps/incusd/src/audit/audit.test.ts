@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
@@ -39,7 +40,7 @@ test('every change has a record: who, what, on which object, and how it ended', 
   await slice.ask('GET', '/1.0/projects/none');
   const operation = answer.operation.split('/').at(-1) ?? '';
   expect(await find({ method: 'POST', path: '/1.0/projects' })).toMatchObject({
-    ...{ user: 'root', protocol: 'unix', address: '@', status: 201, objects: ['/1.0/projects/web'] },
+    ...{ user: userInfo().username, protocol: 'unix', address: '@', status: 201, objects: ['/1.0/projects/web'] },
   });
   expect(await find({ method: 'POST', path: '/1.0/instances' })).toMatchObject({ project: 'web', status: 202, operation });
   expect(await find({ method: 'DONE', operation })).toMatchObject({ status: 200, objects: ['/1.0/instances/one?project=web'] });

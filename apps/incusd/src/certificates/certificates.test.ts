@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { userInfo } from 'node:os';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { WebSocket } from 'ws';
 import type { Certificate } from '@incus/api/access/certificate.js';
@@ -41,7 +42,14 @@ describe('the trust store', () => {
     const answer = await slice.ask('POST', '/1.0/certificates', { type: 'client', certificate: der(certificate) });
     expect([answer.status, answer.headers.location]).toEqual([201, `/1.0/certificates/${fingerprint}`]);
     const stored: Certificate = await slice.ok('GET', `/1.0/certificates/${fingerprint.slice(0, 8)}`);
-    expect(stored).toMatchObject({ name: 'root@alice', type: 'client', restricted: false, projects: [], description: '', fingerprint });
+    expect(stored).toMatchObject({
+      name: `${userInfo().username}@alice`,
+      type: 'client',
+      restricted: false,
+      projects: [],
+      description: '',
+      fingerprint,
+    });
     expect(der(stored.certificate)).toBe(der(certificate));
     await slice.ok('PATCH', `/1.0/certificates/${fingerprint}`, { description: 'd', restricted: true, projects: ['default'] });
     expect(await slice.ok('GET', `/1.0/certificates/${fingerprint}`)).toMatchObject({

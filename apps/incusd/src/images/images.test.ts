@@ -3,6 +3,7 @@ import { request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { type Answer, archive, ImagesSlice, METADATA, sha256, unified } from '../../../../test/fixtures/images-slice.js';
+import { lacks, testUnless } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
 
 let slice: ImagesSlice;
@@ -60,7 +61,7 @@ describe('upload', () => {
     expect(slice.actions()).toEqual(['image-alias-created', 'image-alias-created', 'image-created']);
   });
 
-  test('a split image is hashed over both files and keeps the name of the second', async () => {
+  testUnless(lacks('xz'))('a split image is hashed over both files and keeps the name of the second', async () => {
     const metadata = archive({ 'metadata.yaml': METADATA }, '-J');
     const rootfs = archive({ 'etc/motd': 'x' }, '-z');
     const outcome = await slice.outcome(
@@ -367,7 +368,7 @@ describe('an image', () => {
 });
 
 describe('export', () => {
-  test.each([
+  testUnless(lacks('xz', 'bzip2')).each([
     ['.tar', []],
     ['.tar.gz', ['-z']],
     ['.tar.xz', ['-J']],
@@ -387,7 +388,7 @@ describe('export', () => {
     expect(slice.actions().at(-1)).toBe('image-retrieved');
   });
 
-  test('of a split image is a form that can be uploaded again as it is', async () => {
+  testUnless(lacks('xz'))('of a split image is a form that can be uploaded again as it is', async () => {
     const metadata = archive({ 'metadata.yaml': METADATA }, '-J');
     const rootfs = Buffer.concat([archive({ 'etc/motd': 'x' }, '-z'), Buffer.alloc(700_000, '\r\n--')]);
     await slice.outcome(

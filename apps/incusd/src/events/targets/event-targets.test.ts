@@ -3,6 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { userInfo } from 'node:os';
 import { json, text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
@@ -47,7 +48,7 @@ test('lifecycle events arrive with labels and lines as those of Incus', async ()
   await until(() => lines().some((line) => line.endsWith('project-created')), 10_000, 'the event');
   expect(seen).toContain(`POST /loki/api/v1/push Basic ${Buffer.from('incus:secret').toString('base64')}`);
   const found = pushed.find(({ values }) => values.some(([, line]) => line.endsWith('project-created')));
-  expect(found?.stream).toMatchObject({ app: 'incus', type: 'lifecycle', instance: 'here', requester_username: 'root' });
+  expect(found?.stream).toMatchObject({ app: 'incus', type: 'lifecycle', instance: 'here', requester_username: userInfo().username });
   expect(found?.values.find(([, line]) => line.endsWith('project-created'))?.[1]).toBe(
     'action="project-created" requester-address="@" requester-protocol="unix" source="/1.0/projects/web" project-created',
   );

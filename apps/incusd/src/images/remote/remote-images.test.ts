@@ -8,6 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { insertProject } from '@incus/db/repositories/projects.repository.js';
 import { archive, ImagesSlice, METADATA, sha256, unified } from '../../../../../test/fixtures/images-slice.js';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { ImageFileStore } from '../image-files.js';
@@ -363,7 +364,7 @@ test('an image at a URL of its own is found by the headers of an address', async
   }
 });
 
-test('a disk on a plain web server becomes a VM image, and a second import finds that image', async () => {
+testUnless(lacks('qemu-img'))('a disk on a plain web server becomes a VM image, and a second import finds that image', async () => {
   const body = Buffer.alloc(64 * 1024);
   body.write('\x55\xaa', 510, 'latin1');
   const web: Server = createServer((request, response) => {

@@ -4,8 +4,9 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect } from '@jest/globals';
 import { archive } from '../../../../../test/fixtures/images/hand-made-tar.js';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { receiveImage } from '../packing/image-upload.js';
 
 let work: string;
@@ -37,7 +38,7 @@ async function received(bytes: Buffer): Promise<string> {
   }
 }
 
-test.each([
+testUnless(lacks('xz', 'bzip2', 'zstd', 'lz4')).each([
   ['cat'],
   ['gzip -n'],
   ['xz -T1'],
@@ -56,14 +57,14 @@ test.each([
     expect(await received(file.subarray(0, Math.round(file.length * cut)))).toBe('Corrupt image archive: it ends early');
 });
 
-test('an archive with trailing data is accepted', async () => {
+testUnless(lacks('xz'))('an archive with trailing data is accepted', async () => {
   const gzip = (bytes: Buffer): Buffer => execFileSync('gzip', ['-n'], { input: bytes, maxBuffer: 64 * 1024 ** 2 });
   expect(await received(Buffer.concat([gzip(tar.subarray(0, 1001)), gzip(tar.subarray(1001))]))).toBe('whole');
   const xz = execFileSync('xz', ['-0'], { input: tar, maxBuffer: 64 * 1024 ** 2 });
   expect(await received(Buffer.concat([xz, Buffer.alloc(512)]))).toBe('whole');
 });
 
-test('squashfs', async () => {
+testUnless(lacks('mksquashfs'))('squashfs', async () => {
   execFileSync('sh', ['-c', 'mkdir tree && cp tar tree && mksquashfs tree image -quiet -no-progress >/dev/null'], { cwd: work });
   const file = execFileSync('cat', [join(work, 'image')], { maxBuffer: 64 * 1024 ** 2 });
   expect(await received(file)).toBe('whole');

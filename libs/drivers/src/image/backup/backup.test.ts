@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
+import { describeUnless, lacks } from '../../../../../test/fixtures/skip.js';
 import {
   type BackupConfig,
   backupConfigYaml,
@@ -185,7 +186,7 @@ async function pack(compression: string): Promise<string> {
   return target;
 }
 
-describe.each(['none', 'gzip', 'xz -1', 'zstd'])('a backup packed with %s', (compression) => {
+describeUnless(lacks('xz', 'zstd')).each(['none', 'gzip', 'xz -1', 'zstd'])('a backup packed with %s', (compression) => {
   test('starts with its index and comes back as it was', async () => {
     const file = await pack(compression);
     const listed = execFileSync('tar', ['tf', file], { encoding: 'utf8' }).split('\n');

@@ -3,13 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { detectDiskFormat } from './disk-format.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'incus-ts-disk-format-'));
 const file = join(folder, 'disk');
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-test.each([
+testUnless(lacks('qemu-img')).each([
   ['qcow2', 'qcow2'],
   ['qcow', 'qcow'],
   ['qed', 'qed'],

@@ -3,8 +3,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import { converted, DISK_BYTES, FORMATS, packOva, rawDisk } from '../../../../../test/fixtures/images/foreign-disks.js';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { fileDisk } from '../../disk/disk-file.js';
 import { unpackImage } from '../packing/image-unpack.js';
 import { writeDisk } from '../disks/disk-image.js';
@@ -13,11 +14,17 @@ import { type ReceivedImage, receiveImage } from '../packing/image-upload.js';
 import { convertForeign, type ForeignOptions } from './foreign-image.js';
 import { furtherDisksOf } from './further-disks.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'incus-ts-foreign-'));
+let folder: string;
+beforeAll(() => void (folder = mkdtempSync(join(tmpdir(), 'incus-ts-foreign-'))));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const raw = rawDisk(join(folder, 'source'));
-for (const name of Object.keys(FORMATS)) converted(raw, name);
+const test = testUnless(lacks('qemu-img', 'sfdisk', 'xz', 'bzip2', 'zstd', 'lz4'));
+
+let raw: string;
+beforeAll(() => {
+  raw = rawDisk(join(folder, 'source'));
+  for (const name of Object.keys(FORMATS)) converted(raw, name);
+});
 
 const hashOf = (...files: readonly string[]): string =>
   files.reduce((hash, file) => hash.update(readFileSync(file)), createHash('sha256')).digest('hex');

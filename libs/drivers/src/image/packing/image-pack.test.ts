@@ -4,7 +4,7 @@ import { existsSync, linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { testIf } from '../../../../../test/fixtures/skip.js';
+import { lacks, testIf, testUnless } from '../../../../../test/fixtures/skip.js';
 import { compressionError, imageMetadataYaml, packImage, packSplitImage } from './image-pack.js';
 import { readImageMetadata } from './image-metadata.js';
 import { parseMetadataYaml } from '../../documents/metadata-yaml.js';
@@ -56,31 +56,34 @@ describe('packing a volume', () => {
     },
   );
 
-  test.each(['none', 'gzip', 'xz -0', 'bzip2'])('with %s gives a unified image with metadata first', async (compression) => {
-    let seenBytes = 0;
-    const packed = await pack(compression, { onProgress: (bytes) => (seenBytes = bytes) });
-    const file = readFileSync(join(folder, 'image'));
-    expect(packed).toEqual({ fingerprint: createHash('sha256').update(file).digest('hex'), sizeBytes: file.length });
-    expect(seenBytes).toBeGreaterThan(0);
-    expect(await readImageMetadata(join(folder, 'image'))).toEqual({ metadata: METADATA, content: 'container' });
-    const names = execFileSync('tar', ['-tf', join(folder, 'image')], { encoding: 'utf8' })
-      .trim()
-      .split('\n');
-    expect(names[0]).toBe('metadata.yaml');
-    expect(names.slice(1).sort()).toEqual(
-      [
-        'rootfs/',
-        'rootfs/bin/',
-        'rootfs/etc/',
-        'rootfs/etc/link',
-        'rootfs/etc/motd',
-        'rootfs/etc/same',
-        'templates/',
-        'templates/hostname.tpl',
-      ].sort(),
-    );
-    expect(readdirSync(folder).sort()).toEqual(['image', 'volume']);
-  });
+  testUnless(lacks('xz', 'bzip2')).each(['none', 'gzip', 'xz -0', 'bzip2'])(
+    'with %s gives a unified image with metadata first',
+    async (compression) => {
+      let seenBytes = 0;
+      const packed = await pack(compression, { onProgress: (bytes) => (seenBytes = bytes) });
+      const file = readFileSync(join(folder, 'image'));
+      expect(packed).toEqual({ fingerprint: createHash('sha256').update(file).digest('hex'), sizeBytes: file.length });
+      expect(seenBytes).toBeGreaterThan(0);
+      expect(await readImageMetadata(join(folder, 'image'))).toEqual({ metadata: METADATA, content: 'container' });
+      const names = execFileSync('tar', ['-tf', join(folder, 'image')], { encoding: 'utf8' })
+        .trim()
+        .split('\n');
+      expect(names[0]).toBe('metadata.yaml');
+      expect(names.slice(1).sort()).toEqual(
+        [
+          'rootfs/',
+          'rootfs/bin/',
+          'rootfs/etc/',
+          'rootfs/etc/link',
+          'rootfs/etc/motd',
+          'rootfs/etc/same',
+          'templates/',
+          'templates/hostname.tpl',
+        ].sort(),
+      );
+      expect(readdirSync(folder).sort()).toEqual(['image', 'volume']);
+    },
+  );
 
   test('twice with gzip gives the same fingerprint', async () => {
     const first = await pack('gzip');

@@ -2,10 +2,11 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { createOptionsOf, format } from './file-systems.js';
 
-test("mkfs gets the volume's block.create_options, else the pool's", async () => {
+testUnless(lacks('mkfs.ext4'))("mkfs gets the volume's block.create_options, else the pool's", async () => {
   const pool = { name: 'p', driver: 'lvm', path: '/p', config: { 'volume.block.create_options': ' -I  512 ' } };
   expect(createOptionsOf(pool, { type: 'custom', diskName: 'v', config: { 'block.create_options': '-m 1' } })).toEqual(['-m', '1']);
   const folder = mkdtempSync(join(tmpdir(), 'incus-ts-mkfs-'));

@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
+import { testIf } from '../../../../../../test/fixtures/skip.js';
 import { ConfinedTree } from '../../../image/archive/confined-tree.js';
 import type { ExecRequest } from '../../sessions.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -25,6 +26,8 @@ let spec: VmSpec;
 let identity: AgentIdentity;
 let agents: StockAgents;
 let guest: FakeAgent;
+
+const asRoot = testIf(process.geteuid?.() === 0, 'needs root to rewrite read-only files');
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'incus-agent-'));
@@ -187,7 +190,7 @@ test('the guest hears of changes', async () => {
   expect(guest.events).toMatchObject([{ type: 'device', metadata: { action: 'added', name: 'share' } }]);
 });
 
-test('programs in a guest lose the guest API while it runs, also for the agent that starts next', async () => {
+asRoot('programs in a guest lose the guest API while it runs, also for the agent that starts next', async () => {
   await start();
   const without = { ...spec, config: { 'security.guestapi': 'false' } };
   await agents.followGuestApi(without, true);
@@ -236,7 +239,7 @@ test('the directory has what the agent and its scripts look for', async () => {
   expect(files['server.crt']).toBe(identity.host.certificate);
 });
 
-test('the agent is copied when it has changed, and reported when it is missing', async () => {
+asRoot('the agent is copied when it has changed, and reported when it is missing', async () => {
   const content = { identity, hostPort: 8443, agentPath: folder };
   const path = await writeAgentDirectory(spec, content);
   expect(await whyNoAgent(spec)).toContain('incus-agent');
