@@ -57,7 +57,10 @@ try {
   addSources();
   const asUser = values['no-root'] ? addUser() : [];
   const allowed = [...inside('apt-mark', 'showmanual').split('\n'), ...BUILD_PACKAGES, ...RUN_PACKAGES];
-  const { status } = spawnSync('unshare', [...enter, ...asUser, 'npm', 'test', '--silent', '--', ...positionals], { env: environment, stdio: ['ignore', 1, 2] });
+  const { status } = spawnSync('unshare', [...enter, ...asUser, 'npm', 'test', '--silent', '--', ...positionals], {
+    env: environment,
+    stdio: ['ignore', 1, 2],
+  });
   const more = inside('apt-mark', 'showmanual')
     .split('\n')
     .filter((name) => !allowed.includes(name));
