@@ -20,10 +20,12 @@ import { ProcessEnded } from './process.js';
 import type { SimulatedTime } from './simulated-time.js';
 import type { Packet } from './simulated-transport.js';
 
+/** How often a log with a full disk looks for room. */
+export const RETRY_MS = 50;
 /** Small enough that everything a log ever does happens within a few hundred commands. */
 const TIGHT: Partial<RaftTuning> = {
   reserveBytes: 16 << 10,
-  retryMs: 50,
+  retryMs: RETRY_MS,
   memoryBytesMax: 8000,
   applyBytesMax: 8000,
   snapshotChunkBytes: 200_000,

@@ -16,6 +16,10 @@ test('fresh seeds keep them too', async () => {
   expect(await simulateApart('machines', from, 12)).toMatch(kept(12));
 }, 600_000);
 
+test('a server whose disk was full until the last moment writes again after its next try', async () => {
+  expect(await simulateApart('machines', 637_621_387, 1)).toContain(': 0 failed;');
+});
+
 test('the same seed is the same run', async () => {
   const report = async (): Promise<MachinesReport> => {
     const said = await simulateApart('machines', 8, 1);

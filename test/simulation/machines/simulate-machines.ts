@@ -6,7 +6,7 @@ import { StoreClients } from '../store/store-clients.js';
 import { tablesOf } from '../store/tables.js';
 import type { StoreViolation } from '../store/violation.js';
 import { Workload } from '../store/workload.js';
-import { MachineCluster } from './machine-cluster.js';
+import { MachineCluster, RETRY_MS } from './machine-cluster.js';
 import { MachineNemesis } from './machine-nemesis.js';
 import { replaceNode } from './node-apis.js';
 import { SimulatedTime } from './simulated-time.js';
@@ -89,6 +89,8 @@ async function story(cluster: MachineCluster, nemesis: MachineNemesis, random: S
   await clients.run(count, Math.ceil(steps / count));
   await nemesis.stop();
   await trouble;
+  // A log refuses writes until its next try finds that the disk has room again.
+  await cluster.sleep(2 * RETRY_MS);
   if (cluster.lives.length !== cluster.members.length) throw new Error('somebody did not come back');
   return {
     initial,
