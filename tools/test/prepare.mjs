@@ -83,7 +83,7 @@ const STEPS = {
     make('test/installed/builder.mjs');
   },
   'packaged Node'() {
-    make('tools/package/prefetch.mjs');
+    if (!make('tools/package/prefetch.mjs')) throw new Error('Could not prepare the Node that the packages ship');
   },
   'released packages'() {
     make('test/installed/released.mjs');
